@@ -263,7 +263,10 @@ async fn a_pipe_is_told_which_records_failed() -> Result<(), TestError> {
     let good = sqs::json(&json!({ "account": "a", "amount": 10 })).with_id("m-1");
     let bad = sqs::text("not a payment").with_id("m-2");
     let batch = json!([good.record(1), bad.record(1)]);
-    crate::page_has("events.md", &invoke(&sandbox, &service, &batch).await?);
+    assert_eq!(
+        invoke(&sandbox, &service, &batch).await?,
+        r#"{"batchItemFailures":[{"itemIdentifier":"m-2"}]}"#
+    );
     assert_eq!(balance(&sandbox).await?, 10);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The snippets of `docs/groups.md`, and its numbers of requests.
+//! The snippets of `docs/cost.md#lower-the-cost`, and its numbers of requests.
 
 use std::time::Duration;
 

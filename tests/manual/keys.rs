@@ -70,13 +70,12 @@ async fn a_used_key_makes_a_copy_a_duplicate_and_fails_a_correction() -> Result<
 #[tokio::test]
 async fn a_jmespath_key_has_to_parse_the_body() -> Result<(), TestError> {
     let (sandbox, idempotency) = start().await?;
-    let shown = "powertools_json(body).[shop, id]";
-    crate::page_has("keys.md", &format!("Key::jmespath({shown:?})"));
+    let parsing = "powertools_json(body).[shop, id]";
     for (expression, shop, outcome) in [
         ("[shop, id]", "a", Outcome::Failed),
-        (shown, "a", Outcome::Completed),
-        (shown, "b", Outcome::Completed),
-        (shown, "a", Outcome::Duplicate),
+        (parsing, "a", Outcome::Completed),
+        (parsing, "b", Outcome::Completed),
+        (parsing, "a", Outcome::Duplicate),
     ] {
         let service = idempotency.sqs(pay).key(Key::jmespath(expression)?);
         let body = json!({ "shop": shop, "id": 1, "payment_id": "p-1", "amount": 40 });

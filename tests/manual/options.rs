@@ -1,4 +1,4 @@
-//! The snippet of `docs/options.md`.
+//! The two places for options that `docs/options.md` names.
 
 use lambda_idempotency::{Error, HandlerError, Key, Message, Outcome, Retention};
 use lambda_idempotency_testing::{Sandbox, sqs};

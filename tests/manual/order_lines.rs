@@ -1,4 +1,4 @@
-//! An order with a `run` for each line, as "Reserve several articles" in `docs/orders.md` describes it.
+//! An order with a `run` for each line.
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;

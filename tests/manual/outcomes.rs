@@ -1,4 +1,4 @@
-//! The snippets of `docs/outcomes.md`.
+//! The advice of `docs/outcomes.md` on a mismatch, and on the errors from `run`.
 
 use std::time::Duration;
 

@@ -78,17 +78,7 @@ async fn a_parked_record_lets_its_shard_go_on_and_is_reprocessed_once() -> Resul
     assert_eq!(sandbox.items::<Value>("sales").await?.len(), 1);
 
     let item = sandbox.items::<Value>("parked").await?.remove(0);
-    for name in [
-        "id",
-        "consumer",
-        "reason",
-        "payload",
-        "redrive_key",
-        "key",
-        "source",
-    ] {
-        crate::page_has("parking.md", &format!("{name:?}: {}", item[name]));
-    }
+    assert_eq!(item["redrive_key"], "s-1#redrive");
 
     let item: Parked = serde_json::from_value(item)?;
     let idempotency = sandbox.idempotency().consumer("sales").build()?;

@@ -1,4 +1,4 @@
-//! What `docs/outcomes.md` says about a denied cleanup.
+//! What happens if the release of a key is denied. `docs/outcomes.md#store` has the remedy.
 
 use lambda_idempotency::{Message, Reason, Transaction, Update};
 use lambda_idempotency_testing::{Fault, Sandbox, TestError, sqs};
@@ -29,7 +29,6 @@ async fn a_denied_release_hides_a_failed_condition_and_stops_a_rerun() -> Result
             report.error.as_ref().unwrap().contains(unknown),
             "{report:?}"
         );
-        crate::page_has("outcomes.md", &unknown.replacen("it", "It", 1));
     }
     Ok(())
 }

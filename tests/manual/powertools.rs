@@ -30,7 +30,7 @@ fn function(builder: IdempotencyBuilder) -> Result<SqsService<Order>, Error> {
 }
 
 #[tokio::test]
-async fn the_record_has_the_id_that_the_page_shows() -> Result<(), TestError> {
+async fn the_record_has_the_id_that_powertools_gives_it() -> Result<(), TestError> {
     let sandbox = Sandbox::builder()
         .table("orders", ["order_id"])
         .start()
@@ -44,7 +44,8 @@ async fn the_record_has_the_id_that_the_page_shows() -> Result<(), TestError> {
         .assert_all(Outcome::Completed);
 
     let records = sandbox.records().await?;
-    crate::page_has("powertools.md", records[0]["id"].as_s().unwrap());
+    let id = records[0]["id"].as_s().unwrap();
+    assert_eq!(id, "orders.app.accept#cbcbdb948de16bfe7e49a81f91500ab1");
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! The programs of "If the body has no id" in `docs/keys.md`.
+//! The programs of "Which key to use" in `docs/keys.md`.
 
 use lambda_idempotency::{
     HandlerError, Idempotency, Key, Message, SqsService, Transaction, Update,

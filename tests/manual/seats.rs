@@ -1,4 +1,4 @@
-//! The program of "Reserve with a snapshot" in `docs/orders.md`.
+//! The program of "Reserve with a snapshot" in `docs/run.md`.
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;

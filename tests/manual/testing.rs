@@ -72,8 +72,7 @@ async fn two_orders(sandbox: Sandbox) -> Result<(), TestError> {
 #[tokio::test]
 async fn two_orders_find_the_lost_update() -> Result<(), TestError> {
     let report = two_orders(shop().await?).await.unwrap_err().to_string();
-    let start: Vec<_> = report.lines().take(4).collect();
-    crate::page_has("testing.md", &start.join("\n"));
+    assert!(report.contains("left: Number(4)"), "{report}");
     Ok(())
 }
 
@@ -111,7 +110,7 @@ async fn a_gap_fails_the_test_until_it_is_accepted() -> Result<(), TestError> {
     let test = sandbox.every_fault().max_cases(1);
     let failure = test.run(function, &orders, three_are_left).await;
     let report = failure.unwrap_err().to_string();
-    crate::page_has("testing.md", report.lines().last().unwrap());
+    assert!(report.contains(".accept(Gap::NotSentAgain)"), "{report}");
 
     let test = sandbox.every_fault().accept(Gap::NotSentAgain);
     test.run(function, &orders, three_are_left).await?;
@@ -248,7 +247,9 @@ async fn a_stream_is_tried_with_a_limit() -> Result<(), TestError> {
             Ok::<_, HandlerError>(Transaction::new().write(take_one))
         };
         let service = sandbox.idempotency().build()?.kinesis(handler);
-        Ok(service.key_by(|order| order.order_id.clone()))
+        Ok(service
+            .key_by(|order| order.order_id.clone())
+            .park_permanent("parked"))
     };
 
     let mut stream = Stream::kinesis("orders", sandbox.clock()).shards(8);

@@ -3,7 +3,7 @@
 # After a change in examples/demo/src/page/, build that file first: cargo run -- page
 #
 #   tests/page/run.sh             all checks
-#   tests/page/run.sh --picture   only photographs the page: docs/images/page.png for the README, and its first
+#   tests/page/run.sh --picture   only photographs the page: docs/images/page.png for the manual, and its first
 #                                 state on a phone and a desktop, light and dark, into target/page/
 #
 # CHROMIUM names the browser; the default is chromium, chromium-browser or google-chrome on PATH. Without one, the

@@ -7,10 +7,11 @@ use std::path::{Component, Path, PathBuf};
 use crate::REPOSITORY;
 
 /// Folders with pages, from the root of the repository.
-const FOLDERS: [&str; 9] = [
+const FOLDERS: [&str; 10] = [
     "",
     ".github",
     "benches",
+    "cli",
     "docs",
     "localstack",
     "templates/orders",
@@ -263,15 +264,18 @@ fn every_section_that_a_text_or_a_comment_names_exists() {
     ];
     let (mut broken, mut count) = (Vec::new(), 0);
     for (file, text) in files_in(&folders, &["rs", "md", "yaml", "ts", "tf"]) {
-        for rest in text.split("docs/").skip(1) {
-            let is_of_a_name = |letter: &char| letter.is_alphanumeric() || "-_.#".contains(*letter);
-            let name: String = rest.chars().take_while(is_of_a_name).collect();
-            let name = name.trim_end_matches('.');
-            let (page, anchor) = name.split_once('#').unwrap_or((name, ""));
-            if page.ends_with(".md") {
-                count += 1;
-                if !exists(&Path::new("docs").join(page), anchor) {
-                    broken.push(format!("{}: docs/{name}", file.display()));
+        for folder in ["docs/", "cli/"] {
+            for rest in text.split(folder).skip(1) {
+                let is_of_a_name =
+                    |letter: &char| letter.is_alphanumeric() || "-_.#".contains(*letter);
+                let name: String = rest.chars().take_while(is_of_a_name).collect();
+                let name = name.trim_end_matches('.');
+                let (page, anchor) = name.split_once('#').unwrap_or((name, ""));
+                if page.ends_with(".md") {
+                    count += 1;
+                    if !exists(&Path::new(folder).join(page), anchor) {
+                        broken.push(format!("{}: {folder}{name}", file.display()));
+                    }
                 }
             }
         }
@@ -288,8 +292,9 @@ fn packaged_pages_link_to_packaged_files_only() {
     for page in packaged {
         count += 1;
         for (file, _) in page.local_targets() {
+            // The command's own package has that file.
             assert!(
-                is_packaged(&file),
+                is_packaged(&file) || file == Path::new("cli/explain.md"),
                 "{}: {} is not in the package",
                 page.file.display(),
                 file.display()

@@ -1,5 +1,5 @@
-//! The code that users paste from "Compare with the old function". The tests in `habits` show which
-//! mistakes it finds.
+//! The code that "Compare with the old function" tells users to copy. The tests in `habits` show
+//! which mistakes it finds.
 
 use std::collections::HashMap;
 

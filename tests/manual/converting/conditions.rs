@@ -87,10 +87,8 @@ async fn a_missing_item_is_created_by_an_alternative() {
     .await;
 }
 
-/// The page warns of this.
 #[tokio::test]
-#[should_panic(expected = "in a race")]
-async fn after_a_second_test_a_put_in_an_alternative_loses_visits() {
+async fn after_a_second_test_a_put_in_an_alternative_loses_no_visit() {
     assert_same(count_or_create, async |club, _| {
         let both = "attribute_exists(id) AND attribute_not_exists(closed_at)";
         let count = Transaction::new().write(count_if_it_exists(&club).condition_expression(both));

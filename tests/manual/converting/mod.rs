@@ -92,8 +92,7 @@ mod before {
     #[tokio::test]
     async fn the_kit_finds_the_double_count() {
         let report = each_payment_counts_once().await.unwrap_err().to_string();
-        let beginning: Vec<_> = report.lines().take(4).collect();
-        crate::page_has("converting.md", &beginning.join("\n"));
+        assert!(report.contains("Number(160)"), "{report}");
     }
 }
 

@@ -48,12 +48,19 @@ async fn two_invocations_of_a_queue_race() -> Result<(), TestError> {
 
 #[tokio::test]
 async fn a_stream_races_only_with_two_busy_shards() -> Result<(), TestError> {
-    let sandbox = Sandbox::builder().table("teams", ["id"]).start().await?;
+    let sandbox = Sandbox::builder()
+        .table("teams", ["id"])
+        .table("parked", ["id"])
+        .start()
+        .await?;
     let function = |sandbox: Sandbox| {
         let (idempotency, client) = (sandbox.idempotency().build()?, sandbox.client());
         let service =
             idempotency.kinesis(move |message| join_without_a_lock(client.clone(), message));
-        Ok(service.key_by(|join: &Join| join.user.clone()).in_order())
+        Ok(service
+            .key_by(|join: &Join| join.user.clone())
+            .park_permanent("parked")
+            .in_order())
     };
     let test_with = async |shards| {
         let mut stream = Stream::kinesis("joins", sandbox.clock()).shards(shards);

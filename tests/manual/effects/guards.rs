@@ -99,6 +99,7 @@ async fn a_reading_in_its_own_run_is_stored_even_after_a_crash() -> Result<(), T
         let (sandbox, readings) = two_devices().await?;
         let idempotency = sandbox.idempotency().build()?;
         let service = (idempotency.clone()).sqs(move |one| save_each(idempotency.clone(), one));
+        let service = service.key(lambda_idempotency::Key::message_id());
         if crashes {
             sandbox.crash_after(Request::Commit);
             assert!(sandbox.deliver(&service, [&readings]).await.has_crashed());

@@ -1,11 +1,9 @@
-//! The tables and warnings about version guards in `docs/effects.md`, and the errors that
-//! `docs/outcomes.md` quotes for them.
+//! The tables and warnings about version guards in `docs/effects.md`, and the errors for
+//! them.
 
 use lambda_idempotency::{HandlerError, Message, Reason, Transaction, Update};
 use lambda_idempotency_testing::{Sandbox, TestError, sqs};
 use serde_json::{Value, json};
-
-use crate::page_has;
 
 /// Commits a transaction while the table holds `stored`, or nothing if that is `null`. Returns
 /// "applied", the reason of a message that is done, or the error.
@@ -48,7 +46,7 @@ fn version(version: impl serde::Serialize) -> Value {
 }
 
 #[tokio::test]
-async fn each_cause_has_the_error_that_the_page_quotes() -> Result<(), TestError> {
+async fn the_error_names_each_cause() -> Result<(), TestError> {
     let plain = || guarded(update("version < :new", 5));
     let early = update("version = :previous", 5).value(":previous", 4);
     let payment = update("version < :new AND balance >= :amount", 5).value(":amount", 10);
@@ -89,7 +87,6 @@ async fn each_cause_has_the_error_that_the_page_quotes() -> Result<(), TestError
     ] {
         let end = end_of(stored, transaction).await?;
         assert!(end.contains(quote), "{quote}: {end}");
-        page_has("outcomes.md", &format!("| \"{quote}\" |"));
     }
     Ok(())
 }
@@ -145,7 +142,7 @@ async fn a_late_string_wins_only_where_the_table_of_versions_says_so() -> Result
         ("9", "10", false),
         ("v9", "v10", false),
         ("1.9.0", "1.10.0", false),
-        ("1.9", "1.10", true),
+        ("2026-1-9", "2026-1-10", true),
         ("1.9.10", "1.10.0", true),
         (
             "2026-01-05 9:30:00.0 +00:00:00",
@@ -160,6 +157,8 @@ async fn a_late_string_wins_only_where_the_table_of_versions_says_so() -> Result
         let own = guarded(update("version < :new", older));
         assert_eq!(end_of(version(newer), own).await?, "applied", "{older}");
     }
+    let end = end_of(version("1.10"), put(version("1.9"))).await?;
+    assert!(end.contains("byte by byte"), "{end}");
     Ok(())
 }
 

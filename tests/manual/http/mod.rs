@@ -59,15 +59,6 @@ fn order(key: &str, amount: u64) -> http::Request<String> {
     request.body(body.to_string()).unwrap()
 }
 
-fn shown(response: &http::Response<impl AsRef<[u8]>>) -> String {
-    let mut lines = vec![response.status().to_string()];
-    for (name, value) in response.headers() {
-        lines.push(format!("{name}: {}", value.to_str().unwrap()));
-    }
-    lines.push(String::from_utf8_lossy(response.body().as_ref()).into_owned());
-    lines.join("\n")
-}
-
 #[tokio::test]
 async fn a_retry_gets_the_first_reply_and_an_error_gets_a_problem() -> Result<(), TestError> {
     let sandbox = sandbox().await?;
@@ -75,22 +66,17 @@ async fn a_retry_gets_the_first_reply_and_an_error_gets_a_problem() -> Result<()
     let service = idempotency.http(accept).scope(Scope::anonymous());
 
     assert_eq!(service.process(order("k-1", 4000)).await.status(), 201);
-    crate::page_has(
-        "http.md",
-        &shown(&service.process(order("k-1", 4000)).await),
-    );
+    let retry = service.process(order("k-1", 4000)).await;
+    assert_eq!(retry.status(), 201);
+    assert_eq!(retry.headers()["idempotent-replayed"], "true");
     assert_eq!(service.process(order("k-1", 5000)).await.status(), 422);
 
     let mut without_key = order("k-2", 4000);
     without_key.headers_mut().clear();
     let response = service.process(without_key).await;
     let problem: Value = serde_json::from_slice(response.body())?;
-    for (name, value) in problem.as_object().unwrap() {
-        // The wording of `detail` is no part of the format.
-        if name != "detail" {
-            crate::page_has("http.md", &format!("{name:?}: {value}"));
-        }
-    }
+    assert_eq!(problem["status"], 400);
+    assert_eq!(problem["code"], "missing_key");
 
     let behind_an_authorizer = idempotency.http(accept).scope(Scope::authorizer());
     let response = behind_an_authorizer.process(order("k-3", 4000)).await;

@@ -85,7 +85,6 @@ async fn a_rejected_retry_after_a_charge_is_an_error_in_the_span_of_its_request(
 #[tokio::test]
 async fn a_client_that_retries_as_the_page_says_gets_what_it_was_charged_for()
 -> Result<(), TestError> {
-    crate::page_has("http.md", "After a 409, a 429 or any 5xx status");
     let is_retried = |status: StatusCode| matches!(status.as_u16(), 409 | 429 | 500..=599);
 
     for status in [409, 429, 502, 504] {

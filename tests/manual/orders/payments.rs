@@ -241,7 +241,7 @@ async fn undone_order(fate: Fate) -> Result<(Sandbox, Bank), TestError> {
     Ok((sandbox, bank))
 }
 
-/// The rule of "forget" in `docs/command.md`.
+/// The rule of "forget" in `cli/explain.md`.
 #[tokio::test]
 async fn a_correction_under_a_new_id_is_paid_once() -> Result<(), TestError> {
     for fate in Fate::OF_A_FIRST_REQUEST {

@@ -1,4 +1,4 @@
-//! The program of "If you store what another service returns" in `docs/steps.md`.
+//! The program of "Keep a copy up to date" in `docs/contention.md`.
 
 use std::time::Duration;
 

@@ -202,17 +202,6 @@ async fn a_crash_after_the_charge_does_not_charge_again() -> Result<(), TestErro
     let (function, order) = (service(sandbox.idempotency(), bank)?, order(40));
     crash(&sandbox, &function, &order).await;
 
-    let record = &sandbox.records().await?[0];
-    let result = &record["steps"].as_m().unwrap()["charge"];
-    for (name, value) in [
-        ("id", &record["id"]),
-        ("status", &record["status"]),
-        ("charge", result),
-    ] {
-        let text = json!(value.as_s().unwrap());
-        crate::page_has("steps.md", &format!("\"{name}\": {text}"));
-    }
-
     for outcome in [Outcome::Completed, Outcome::Duplicate] {
         let delivered = sandbox.deliver(&function, [&order]).await;
         delivered.assert_all(outcome);

@@ -1,4 +1,4 @@
-//! The cure of "If a message is stuck on a step" in `docs/steps.md`.
+//! The cure of "A message is stuck on a step" in `docs/operating.md`.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

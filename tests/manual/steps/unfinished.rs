@@ -33,7 +33,7 @@ async fn a_step_can_be_added_after_the_last_one() -> Result<(), TestError> {
     Ok(())
 }
 
-/// `docs/options.md` warns of the rule.
+/// The rustdoc of `skip_if` warns of the rule.
 #[tokio::test]
 async fn an_age_limit_loses_a_charged_order_in_skip_if_but_not_in_a_step() -> Result<(), TestError>
 {

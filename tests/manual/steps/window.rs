@@ -47,7 +47,6 @@ async fn a_charge_from_friday_is_not_repeated_on_monday() -> Result<(), TestErro
     let shown = "has no result, and was not called again, because its window of 23 hours opened 72 hours ago";
     let told = format!("{:?}", monday.reports());
     assert!(told.contains(shown), "{told}");
-    crate::page_has("steps.md", shown);
     assert_eq!(charges(&sandbox), [40]);
     Ok(())
 }

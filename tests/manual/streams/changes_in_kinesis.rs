@@ -70,7 +70,9 @@ async fn deliver(
     changes: &[Value],
     writes: fn(&Value) -> Transaction,
 ) -> Result<Sandbox, TestError> {
-    let tables = Sandbox::builder().table("totals", ["shop"]);
+    let tables = Sandbox::builder()
+        .table("totals", ["shop"])
+        .table("parked", ["id"]);
     let sandbox = tables.table("copies", ["id"]).start().await?;
     let mut stream = Stream::kinesis("changes", sandbox.clock());
     for (number, change) in changes.iter().chain(changes).enumerate() {
@@ -85,7 +87,8 @@ async fn deliver(
     let service = idempotency
         .kinesis(handler)
         .key_by(key_of_change)
-        .fingerprint_except("/eventID")?;
+        .fingerprint_except("/eventID")?
+        .park_permanent("parked");
     drain(&sandbox, stream, &service).await;
     Ok(sandbox)
 }

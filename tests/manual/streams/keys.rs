@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{Sale, add_to_total, drain, follow, revenue, sale, sandbox};
 
 #[tokio::test]
-async fn the_id_of_an_item_drops_its_later_changes_and_its_deletion() -> Result<(), TestError> {
+async fn the_id_of_an_item_parks_its_later_changes_and_its_deletion() -> Result<(), TestError> {
     fn sale_id(change: &Change<Sale>) -> String {
         let (Change::Insert(sale) | Change::Modify { new: sale, .. } | Change::Remove(sale)) =
             change;
@@ -25,7 +25,7 @@ async fn the_id_of_an_item_drops_its_later_changes_and_its_deletion() -> Result<
         let service = sandbox.idempotency().build()?.dynamodb_stream(follow);
         let service = match has_default_key {
             true => service,
-            false => service.key_by(sale_id),
+            false => service.key_by(sale_id).park_permanent("parked"),
         };
         drain(&sandbox, stream, &service).await;
         assert_eq!(revenue(&sandbox).await?, expected);
@@ -63,7 +63,11 @@ async fn mirrored(
     records: &[(&str, Option<&str>)],
     key: Option<fn(&Profile) -> String>,
 ) -> Result<Vec<Value>, TestError> {
-    let sandbox = Sandbox::builder().table("profiles", ["id"]).start().await?;
+    let sandbox = Sandbox::builder()
+        .table("profiles", ["id"])
+        .table("parked", ["id"])
+        .start()
+        .await?;
     let mut stream = Stream::kafka("profiles", sandbox.clock()).max_retry_attempts(0);
     for (_, name) in records {
         match name {
@@ -73,7 +77,7 @@ async fn mirrored(
     }
     let service = sandbox.idempotency().build()?.kafka_with(decode, mirror);
     let service = match key {
-        Some(key) => service.key_by(key),
+        Some(key) => service.key_by(key).park_permanent("parked"),
         None => service,
     };
     let function = async |mut event: Value, context| {
@@ -131,7 +135,12 @@ async fn ignored_tombstones_can_share_a_constant_key() -> Result<(), TestError> 
         stream.put(id, &sale(id, amount));
         stream.delete(id);
     }
-    let service = sandbox.idempotency().build()?.kafka(count).key_by(key);
+    let service = sandbox
+        .idempotency()
+        .build()?
+        .kafka(count)
+        .key_by(key)
+        .park_permanent("parked");
     crate::support::drain(&sandbox, &mut stream, &service).await;
     assert!(stream.discarded().is_empty());
     assert_eq!(revenue(&sandbox).await?, 42);

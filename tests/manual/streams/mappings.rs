@@ -123,7 +123,9 @@ async fn a_new_mapping_applies_again_what_came_before_a_change_of_the_key() -> R
         let before = sandbox.idempotency().build()?.kinesis(count);
         drain(&sandbox, &mut mapping, &before).await;
 
-        let after = before.key_by(|sale: &Sale| sale.sale_id.clone());
+        let after = before
+            .key_by(|sale: &Sale| sale.sale_id.clone())
+            .fingerprint_body();
         if !keeps_the_mapping {
             mapping = at_trim_horizon;
         }

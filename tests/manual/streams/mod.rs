@@ -37,7 +37,11 @@ fn service(builder: IdempotencyBuilder) -> Result<StreamService<Sale, KinesisRec
 }
 
 async fn sandbox() -> Result<Sandbox, TestError> {
-    Sandbox::builder().table("totals", ["shop"]).start().await
+    Sandbox::builder()
+        .table("totals", ["shop"])
+        .table("parked", ["id"])
+        .start()
+        .await
 }
 
 fn sale(id: &str, amount: i64) -> Value {
@@ -102,7 +106,8 @@ async fn a_key_from_the_body_covers_a_producer_that_sends_twice() -> Result<(), 
     let idempotency = sandbox.idempotency().build()?;
     let service = idempotency
         .kinesis(count)
-        .key_by(|sale: &Sale| sale.sale_id.clone());
+        .key_by(|sale: &Sale| sale.sale_id.clone())
+        .park_permanent("parked");
     drain(&sandbox, stream, &service).await;
     assert_eq!(revenue(&sandbox).await?, 40);
     Ok(())

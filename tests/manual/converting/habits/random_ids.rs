@@ -1,4 +1,4 @@
-//! "Random ids and the time" of `docs/steps.md`.
+//! A random id or the time in "What is saved, and what runs again" of `docs/steps.md`.
 
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};

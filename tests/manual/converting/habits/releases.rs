@@ -1,4 +1,4 @@
-//! "If a newer message overtakes a retry" of `docs/steps.md`. A job's id names a release. The
+//! "Keep a copy up to date" of `docs/contention.md`. A job's id names a release. The
 //! function stores it as the current one, and copies the current release to a site.
 
 use std::io;

@@ -1,1 +1,0 @@
-//! The programs of `docs/questions.md`.

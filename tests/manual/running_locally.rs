@@ -1,1 +1,0 @@
-//! `docs/running-locally.md` shows a part of the program in `getting_started.rs`.
