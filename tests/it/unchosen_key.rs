@@ -57,7 +57,7 @@ fn handler<S: lambda_idempotency::Source>(
 fn assert_advised(lab: &Lab, key: &str) {
     let error = lab.take_reports().pop().unwrap().error.unwrap();
     for part in [key, "redrive only with the crate's command"] {
-        assert!(error.contains(part), "{error}");
+        assert_eq!(error.matches(part).count(), 1, "{error}");
     }
 }
 

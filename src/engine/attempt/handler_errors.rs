@@ -152,11 +152,12 @@ pub(crate) fn handler_failed(
     }
     // The handler may have replaced the step's error with one of its own. After the permanent error
     // of a `run`, the refusal's advice to retry that `run` would be wrong.
-    if let Some(refusal) = step_context
-        .refusal()
-        .filter(|_| !cause.is::<StepBlocked>() && !step_context.is_blocked_only_by_permanent_runs())
-    {
-        failed = failed.with_note(&refusal.to_string());
+    if let Some(refusal) = step_context.refusal().map(|refusal| refusal.to_string()) {
+        let is_passed_on =
+            cause.is::<StepBlocked>() || panic::text_contained(&cause).contains(&refusal);
+        if !is_passed_on && !step_context.is_blocked_only_by_permanent_runs() {
+            failed = failed.with_note(&refusal);
+        }
     }
     failed.with_source(cause)
 }
