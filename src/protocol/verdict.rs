@@ -20,7 +20,8 @@ pub(crate) enum Retry {
     Shard,
     /// A shard whose service can move a record to the parking table.
     ShardWithParking,
-    /// An HTTP client or the caller of a `run` gets the error, and decides by itself.
+    /// The sender gets the error, and nothing is known of its retries. That holds for an HTTP client,
+    /// the caller of a `run`, and a pipe whose records show neither their source nor an id.
     Caller,
     /// A provider sends an event until it gets a success, and may count its attempts in the body.
     Webhook,

@@ -267,10 +267,14 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
     }
 
     fn retry(&self, record: &PendingEvent<B>) -> Retry {
-        match &record.event {
-            Ok(event) if event.is_of_stream() => Retry::PipeFromStream,
-            Ok(event) if event.sender.pipe_source().is_some() => Retry::Queue,
-            _ => Retry::Invocation,
+        let Ok(event) = &record.event else {
+            return Retry::Invocation;
+        };
+        match event.likely_source() {
+            None => Retry::Invocation,
+            Some(PipeSource::Queue) => Retry::Queue,
+            Some(_) if event.is_of_stream() => Retry::PipeFromStream,
+            Some(_) => Retry::Caller,
         }
     }
 

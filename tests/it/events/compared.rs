@@ -197,6 +197,22 @@ async fn a_correction_holds_up_no_later_record_unless_a_stream_compares_chosen_f
 }
 
 #[tokio::test]
+async fn a_correction_holds_up_later_records_that_show_neither_a_source_nor_an_id() {
+    let lab = Lab::new().await;
+    let service = lab
+        .idempotency()
+        .event(async |_: Message<Value, Event>| Ok(()));
+    let service = service.pipe().key_by(|it| it["id"].to_string());
+    let batch = json!([over(10), over(90), payment("p-2")]);
+    invoke(&lab, &service, batch).await.unwrap_err();
+    let outcomes = Vec::from_iter(lab.take_reports().iter().map(|report| report.outcome));
+    assert_eq!(
+        outcomes,
+        [Outcome::Completed, Outcome::Failed, Outcome::Unprocessed]
+    );
+}
+
+#[tokio::test]
 async fn a_reshaped_record_is_compared_as_it_is_read_and_its_redelivery_never_fails() {
     let reshaped = |copy, amount, rate: u64| {
         let mut batch = without(queued(copy, &over(0)), &["enriched_at", "receiptHandle"]);
