@@ -11,5 +11,5 @@ no_arguments "$@"
 cd "$(dirname "$0")/.."
 command -v valgrind >/dev/null || { echo "instructions.sh needs valgrind" >&2; exit 2; }
 hold_lock "${CARGO_TARGET_DIR:-target}/bench/lock" "another run measures in ${CARGO_TARGET_DIR:-target}/bench"
-cargo build --release --locked --package bench-harness --bin bench-{instant,source,events}
+cargo build --release --locked --package bench-harness --bin=bench-{instant,source,events}
 exec python3 benches/lib/instructions.py
