@@ -10,7 +10,7 @@
 #   benches/run.sh publish    fills benches/README.md and benches/results/ from the runs so far; other figures stay
 #
 # With --quick a measurement only shows that everything works; don't quote its figures.
-# Needs Rust, a C compiler, Python 3.11 or later, Node.js 20 or later. What it installs, at pinned
+# Needs Rust, a C compiler, Python 3.11 or later, Node.js 26 or later. What it installs, at pinned
 # versions, goes into target/bench and target/tools. It measures over 127.0.0.1 only.
 set -euo pipefail
 # shellcheck source=localstack/lib.sh

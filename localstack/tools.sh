@@ -8,7 +8,6 @@
 #   localstack/tools.sh interop     Powertools for AWS Lambda (Python)
 #   localstack/tools.sh lint        mypy, ruff, typos
 #   localstack/tools.sh localstack  LocalStack, on Python 3.13
-#   localstack/tools.sh node        Node.js, for a machine without micromamba
 #   localstack/tools.sh shellcheck  ShellCheck, for a machine without micromamba
 #
 # Each Python and each list of requirements has its own environment, which no later run changes or
@@ -23,7 +22,7 @@ cd "$(dirname "$0")/.."
 name=${1:-}
 requirements="tests/e2e/requirements/$name.txt"
 if [ $# -ne 1 ] || [ -z "$name" ] || [ ! -f "$requirements" ]; then
-    fail_usage "name the tools to install: awscli, deploy, emulator, interop, lint, localstack, node or shellcheck"
+    fail_usage "name the tools to install: awscli, deploy, emulator, interop, lint, localstack or shellcheck"
 fi
 
 python=${PYTHON:-python3}

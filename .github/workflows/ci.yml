@@ -32,6 +32,9 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13" # LocalStack needs this version
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - name: Install the pinned Rust
         run: rustup toolchain install
       - uses: actions/cache@v5

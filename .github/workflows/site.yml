@@ -20,6 +20,9 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - name: Install the pinned Rust
         run: rustup toolchain install
       - uses: actions/cache@v5

@@ -6,7 +6,7 @@
 #   tests/interop/run.sh replay:: races:: those with one of these parts in their names
 #
 # Needs Rust, a C compiler, Python 3.10 or later, and the registries of Python and npm. Node.js of this machine is used
-# if it is version 20 or newer, with npm; otherwise one is installed. Everything goes into target/tools.
+# if it is version 26 or newer, with npm; otherwise micromamba installs one. Everything goes into target/tools.
 set -euo pipefail
 # shellcheck source=localstack/lib.sh
 . "$(dirname "$0")/../../localstack/lib.sh"

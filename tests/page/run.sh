@@ -8,7 +8,7 @@
 #
 # CHROMIUM names the browser; the default is chromium, chromium-browser or google-chrome on PATH. Without one, the
 # browser tests are skipped, except on GitHub. Needs Python 3.10 or later and the registry of npm. Node.js of this machine
-# is used if it is version 20 or newer, with npm; otherwise one is installed. Everything goes into target/tools.
+# is used if it is version 26 or newer, with npm; otherwise micromamba installs one. Everything goes into target/tools.
 set -euo pipefail
 # shellcheck source=localstack/lib.sh
 . "$(dirname "$0")/../../localstack/lib.sh"
