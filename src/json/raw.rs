@@ -193,10 +193,7 @@ fn end_of_container(json: &[u8]) -> Option<usize> {
 /// Returns the content of a string of valid JSON, without its quotes and with its escapes resolved.
 /// The content is borrowed if and only if it has no escapes. Half of a surrogate pair is an error.
 pub(crate) fn content(quoted: &str) -> Result<Cow<'_, str>, serde_json::Error> {
-    match quoted
-        .strip_prefix('"')
-        .and_then(|rest| rest.strip_suffix('"'))
-    {
+    match quoted.strip_circumfix('"', '"') {
         Some(content) if !content.contains('\\') => Ok(Cow::Borrowed(content)),
         _ => serde_json::from_str(quoted).map(Cow::Owned),
     }

@@ -14,6 +14,8 @@
 //! tests/stored/run.sh --write $folder
 //! ```
 
+#![allow(unreachable_pub, reason = "a test binary has no public interface")]
+
 mod format_1;
 mod format_2;
 mod format_3;

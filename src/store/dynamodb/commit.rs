@@ -5,9 +5,9 @@
 //! Any other commit is a `TransactWriteItems` request, in which the record's write comes before the
 //! handler's writes. A combined commit puts the writes of several messages into one such request.
 
-use aws_sdk_dynamodb::config::http::HttpResponse;
-use aws_sdk_dynamodb::error::{ProvideErrorMetadata, SdkError};
+use aws_sdk_dynamodb::error::ProvideErrorMetadata;
 use aws_sdk_dynamodb::operation::transact_write_items::TransactWriteItemsError;
+use aws_sdk_dynamodb::operation::transact_write_items::builders::TransactWriteItemsFluentBuilder;
 use aws_sdk_dynamodb::types::{
     Put, ReturnValuesOnConditionCheckFailure, TransactWriteItem, Update,
 };
@@ -101,7 +101,7 @@ impl DynamoDbStore {
             return CommitAnswer::Failed(error);
         }
         let token = &request.client_token;
-        let Err(error) = self.send_transaction(actions, token).await else {
+        let Err(error) = self.transaction(actions, token).send().await else {
             return CommitAnswer::Committed;
         };
         if let Some(TransactWriteItemsError::TransactionCanceledException(canceled)) =
@@ -134,7 +134,7 @@ impl DynamoDbStore {
             }
         }
         let token = &request.client_token;
-        let Err(error) = self.send_transaction(actions, token).await else {
+        let Err(error) = self.transaction(actions, token).send().await else {
             return GroupAnswer::Committed;
         };
         if let Some(TransactWriteItemsError::TransactionCanceledException(canceled)) =
@@ -172,17 +172,14 @@ impl DynamoDbStore {
         Ok(())
     }
 
-    async fn send_transaction(
+    fn transaction(
         &self,
         actions: Vec<TransactWriteItem>,
         client_token: &str,
-    ) -> Result<(), SdkError<TransactWriteItemsError, HttpResponse>> {
+    ) -> TransactWriteItemsFluentBuilder {
         self.client
             .transact_write_items()
             .set_transact_items(Some(actions))
             .client_request_token(client_token)
-            .send()
-            .await
-            .map(drop)
     }
 }

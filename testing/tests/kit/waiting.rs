@@ -46,7 +46,7 @@ async fn count(lab: Sandbox) -> Result<Transaction, HandlerError> {
     let script = lab.fake::<Script>();
     let take = |left: &AtomicU32| {
         let less = |left: u32| left.checked_sub(1);
-        (left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, less)).is_ok()
+        (left.try_update(Ordering::SeqCst, Ordering::SeqCst, less)).is_ok()
     };
     script.runs.lock().unwrap().push(lab.now());
     if take(&script.holds) {

@@ -31,7 +31,7 @@ impl Placeholders<'_> {
 
     fn term_holds(&self, term: &str, item: Option<&Item>) -> bool {
         let stored = |name: &str| item.and_then(|item| item.get(self.name(name)));
-        let argument = |function: &str| term.strip_prefix(function)?.strip_suffix(')');
+        let argument = |function: &str| term.strip_circumfix(function, ')');
         if let Some(name) = argument("attribute_not_exists(") {
             return stored(name).is_none();
         }

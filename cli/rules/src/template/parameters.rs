@@ -177,12 +177,7 @@ fn compared(root: &Value) -> Vec<(&str, String)> {
     walk(&root["Conditions"], &mut |function, sides| {
         for (one, other) in [(&sides[0], &sides[1]), (&sides[1], &sides[0])] {
             if function == "Fn::Equals" && !other.is_object() {
-                let substituted = || {
-                    one["Fn::Sub"]
-                        .as_str()?
-                        .strip_prefix("${")?
-                        .strip_suffix('}')
-                };
+                let substituted = || one["Fn::Sub"].as_str()?.strip_circumfix("${", '}');
                 found.extend(
                     one["Ref"]
                         .as_str()
