@@ -34,11 +34,11 @@ struct Builds {
 
 /// Compiles a file against these builds. Returns the messages, none if it compiles.
 fn compile(file: &Path, Builds { library, sdk }: &Builds) -> String {
-    let dependencies = library.parent().unwrap();
+    let dependencies = outputs().map(|folder| format!("-Ldependency={}", folder.display()));
     let output = Command::new("rustc")
         .args(["--edition=2024", "--emit=metadata", "--color=never"])
         .arg(format!("--out-dir={}", env!("CARGO_TARGET_TMPDIR")))
-        .arg(format!("-Ldependency={}", dependencies.display()))
+        .args(dependencies)
         .arg(format!("--extern=lambda_idempotency={}", library.display()))
         .arg(format!("--extern=aws_sdk_dynamodb={}", sdk.display()))
         .arg(Path::new(FOLDER).join(file))
@@ -78,12 +78,23 @@ fn is_of_the_workspace(build: &Path) -> bool {
     fs::read_to_string(sources).is_ok_and(|sources| sources.contains(" src/lib.rs"))
 }
 
-/// Returns the builds of a crate that lie next to this test, the newest first.
-fn builds_of(name: &str) -> Vec<PathBuf> {
+fn entries(folder: PathBuf) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(folder).unwrap();
+    entries.map(|entry| entry.unwrap().path())
+}
+
+/// Returns the folder of each build. Cargo puts every build, also this test, into `build/<package>/<hash>/out`.
+fn outputs() -> impl Iterator<Item = PathBuf> {
     let program = std::env::current_exe().unwrap();
-    let files = fs::read_dir(program.parent().unwrap()).unwrap();
-    let mut builds: Vec<PathBuf> = files
-        .map(|file| file.unwrap().path())
+    let packages = entries(program.ancestors().nth(4).unwrap().to_owned());
+    let outputs = packages.flat_map(entries).map(|build| build.join("out"));
+    outputs.filter(|folder| folder.is_dir())
+}
+
+/// Returns the builds of a crate, the newest first.
+fn builds_of(name: &str) -> Vec<PathBuf> {
+    let mut builds: Vec<PathBuf> = outputs()
+        .flat_map(entries)
         .filter(|path| {
             let file = path.file_name().unwrap().to_str().unwrap();
             file.starts_with(&format!("lib{name}-")) && file.ends_with(".rlib")
