@@ -171,6 +171,8 @@ class Stack:
         environment = os.environ | {"SAM_CLI_TELEMETRY": "0"}
         # The build is found in the workspace's own target directory.
         environment.pop("CARGO_TARGET_DIR", None)
+        # With debug information, an unoptimized function is larger than Lambda allows.
+        environment["CARGO_PROFILE_DEV_DEBUG"] = "false"
         if endpoint:
             environment["AWS_ENDPOINT_URL"] = endpoint
         log = self.folder / ("-".join(filter(None, ["sam", arguments[0], subject])) + ".log")
