@@ -7,8 +7,9 @@
 # Both run in a network namespace that has only loopback, because LocalStack tries to download things. So other
 # terminals can't reach it, and the command can't reach the internet: fetch your crates first, with `cargo fetch`.
 #
-# Needs Linux with `unshare` and `ip`, Rust, and Python 3.13 (from the PATH, or installed with micromamba).
-# The rest goes into target/tools. LocalStack's log is in target/localstack.
+# Needs Linux with `unshare` and `ip`, Rust, Python 3.13, and Node.js 26 or later. If Python or Node.js is not on the
+# PATH, micromamba installs it. The rest goes into target/tools.
+# LocalStack's log is in target/localstack.
 set -euo pipefail
 # shellcheck source=localstack/lib.sh
 . "$(dirname "$0")/lib.sh"

@@ -16,7 +16,7 @@ else
     node_version=26.10.0
     node_root=$PWD/target/tools/node-$node_version
     install_from_conda_forge "$node_root" "nodejs=$node_version" ||
-        fail "Node.js 26 or later is needed. Put it on the PATH with npm, or micromamba, which then installs it"
+        fail "Node.js 26 or later is needed. Put node and npm on the PATH, or install micromamba, which then fetches them"
     node=$node_root/bin/node
     npm=("$node" "$node_root/lib/node_modules/npm/bin/npm-cli.js")
 fi

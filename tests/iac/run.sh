@@ -7,8 +7,9 @@
 #
 # CDK and OpenTofu try to reach the internet, so they run in a network namespace that has only loopback.
 #
-# Needs Linux with `unshare` and `ip`, Rust, and Python 3.10 or later. `terraform` also needs x86_64, and micromamba, which
-# installs OpenTofu and the AWS provider from conda-forge. All tools go into target/tools.
+# Needs Linux with `unshare` and `ip`, Rust, and Python 3.10 or later. `cdk` also needs Node.js 26 or later, or micromamba.
+# `terraform` needs x86_64, and micromamba, which installs OpenTofu and the AWS provider from conda-forge.
+# All tools go into target/tools.
 set -euo pipefail
 # shellcheck source=localstack/lib.sh
 . "$(dirname "$0")/../../localstack/lib.sh"
