@@ -40,7 +40,7 @@ pub(crate) enum Verdict {
     Wait,
     /// The sender is told that the key is in progress, so that it tries again.
     Defer,
-    /// The message is acknowledged without its work, and its report keeps the error (G5).
+    /// The message is saved, and acknowledged without its work. Its report keeps the error (G7).
     Skip,
     /// The stream record is moved to the parking table.
     Park,
@@ -97,9 +97,8 @@ pub(crate) fn verdict(obstacle: &Obstacle, retry: Retry) -> Verdict {
             },
             Progress::Completed { outlasts_queue, .. } => match retry {
                 Queue if *outlasts_queue => FailAlone,
-                // A mismatch of fields that the user has chosen keeps failing. A stream's service has
-                // the default comparison only with parking.
-                PipeFromStream if *is_by_default => Skip,
+                // A mismatch of fields that the user has chosen keeps failing.
+                PipeFromStream | Shard if *is_by_default => Skip,
                 Queue | Invocation | PipeFromStream | Shard | Caller => Block,
                 ShardWithParking => Park,
                 Webhook => Replay,

@@ -37,9 +37,9 @@ pub enum Outcome {
     /// Your `skip_if` rule selected the message, so the handler did not run. Lambda deletes the
     /// message.
     ///
-    /// With the reason [`Condition`](Reason::Condition), a stream without parking, or a pipe from a
-    /// stream, has gone on without a record whose version guard has failed for good. That record's work
-    /// has not been done, so set an alarm: see `docs/outcomes.md#skipped`.
+    /// With the reason [`Condition`](Reason::Condition) or [`PayloadMismatch`](Reason::PayloadMismatch),
+    /// a stream without parking, or a pipe from a stream, has continued without a record that can never
+    /// succeed. That record's work has not been done, so set an alarm: see `docs/outcomes.md#skipped`.
     Skipped,
     /// The handler ran without an idempotency record, so another delivery would run it again.
     /// Lambda deletes the message. Either the message has no key and you chose

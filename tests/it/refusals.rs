@@ -272,8 +272,6 @@ async fn deliver(
             let mut service = compared!(idempotency.kinesis(function.handler()).key_by(key_of));
             if source == Source::StreamWithParking {
                 service = service.park_permanent("parked");
-            } else if !function.row.has("`fingerprint_at`") {
-                service = service.fingerprint_body();
             }
             let records = numbered.map(|(number, body)| record(number, "group", body));
             let event = event(&Vec::from_iter(records)).to_string();

@@ -72,15 +72,15 @@ pub(crate) trait Adapter: Send + Sync {
         true
     }
 
-    /// Returns the report of a message whose attempts have ended. A stream overrides this, because it
-    /// may still have to park the message.
+    /// Returns the report of a message whose attempts have ended. Streams and events override this,
+    /// because they may still have to park or skip the message.
     fn conclude(
         &self,
         ended: AttemptReport,
         _: &Self::Kept,
         circumstances: Circumstances<'_>,
     ) -> impl Future<Output = Report> + Send {
-        ready(circumstances.report(ended, None))
+        ready(circumstances.report(ended))
     }
 }
 
@@ -100,18 +100,18 @@ pub(crate) struct Circumstances<'a> {
     pub(crate) protection: &'a Protection,
     pub(super) why_unprotected: Option<Reason>,
     pub(crate) retry: Retry,
-    #[cfg_attr(not(feature = "streams"), allow(dead_code))]
+    #[cfg_attr(not(any(feature = "event", feature = "streams")), allow(dead_code))]
     pub(crate) deadlines: Deadlines,
     /// When the message has started.
     pub(super) started: SystemTime,
 }
 
 impl Circumstances<'_> {
-    /// Returns the message's report. `position` says where an operator finds a stream record.
-    pub(crate) fn report(self, ended: AttemptReport, position: Option<&str>) -> Report {
+    /// Returns the message's report.
+    pub(crate) fn report(self, ended: AttemptReport) -> Report {
         let mut report =
             (self.shared).report(ended, self.protection, self.why_unprotected, self.started);
-        follow_verdict(&mut report, self.retry, position);
+        follow_verdict(&mut report, self.retry);
         report
     }
 }

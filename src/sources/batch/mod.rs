@@ -15,6 +15,7 @@
 //!    writes together with the idempotency record. For a duplicate, nothing is written. A message
 //!    that has lost a race gets another attempt (`rerun.rs`), and so does an event or a stream
 //!    record that has waited for another attempt's claim (`waiting.rs`).
+//!    A stream record that is skipped is saved first (`skipped.rs`).
 //! 5. The outcome is logged and given to the observers. If the message is not acknowledged, which
 //!    means that it has to be delivered again, the `Invocation` keeps its id.
 //!
@@ -31,6 +32,8 @@ mod locks;
 mod prefetch;
 mod processor;
 mod rerun;
+#[cfg(any(feature = "event", feature = "streams"))]
+mod skipped;
 mod slots;
 #[cfg(any(feature = "event", feature = "streams"))]
 mod waiting;
@@ -52,5 +55,7 @@ pub(crate) use self::lanes::{Lane, LaneEffect, LaneState};
 #[cfg(feature = "streams")]
 pub(crate) use self::processor::MESSAGES;
 pub(crate) use self::processor::{AROUND_THE_HANDLER, Processor};
+#[cfg(any(feature = "event", feature = "streams"))]
+pub(crate) use self::skipped::SkippedContent;
 #[cfg(feature = "sqs")]
 pub(crate) use self::slots::Slots;

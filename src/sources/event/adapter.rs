@@ -285,7 +285,7 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
         circumstances: Circumstances<'_>,
     ) -> impl Future<Output = Report> + Send {
         ended.result = ended.result.map_err(|error| event.explain_mismatch(error));
-        ready(circumstances.report(ended, event.origin().id))
+        circumstances.report_or_skip(ended, event.origin().id, || event.skipped_content())
     }
 
     fn keep(&self, _: &B, event: &Event) -> Event {

@@ -9,6 +9,8 @@ use std::collections::BTreeMap;
 use super::sender::{PipeSource, Sender};
 use super::source::Event;
 use crate::json::{self, Raw, RawBuf};
+use crate::protocol::hash::sha256_of;
+use crate::sources::batch::SkippedContent;
 
 type Object<'a> = BTreeMap<String, Raw<'a>>;
 
@@ -112,6 +114,14 @@ pub(super) const OF_ALL: [&str; 5] = [
     "redelivered",
 ];
 
+/// The paths of the fields in which two deliveries of one message from a broker differ.
+const DELIVERY_FIELDS: [&[&str]; 4] = [
+    &["redelivered"],
+    &["brokerOutTime"],
+    &["connectionId"],
+    &["basicProperties", "headers", "x-delivery-count"],
+];
+
 impl Event {
     /// Returns what the producer sent, together with what an enrichment has added. The fields of a
     /// pipe's source are left out, because they can differ between copies of one message.
@@ -203,6 +213,23 @@ impl Event {
             json::canonical(&serde_json::to_string(&members).ok()?).ok()
         };
         whole().unwrap_or_else(|| self.payload())
+    }
+
+    /// Returns the whole record as the pipe has sent it. Its hash depends neither on the order of its
+    /// fields nor on those that describe a delivery.
+    pub(super) fn skipped_content(&self) -> SkippedContent {
+        let json = self.json();
+        let record = serde_json::from_str::<Raw<'_>>(json).ok();
+        let find = |path: &&[&str]| {
+            path.iter()
+                .try_fold(record?, |value, name| value.member(name))
+        };
+        let left_out = DELIVERY_FIELDS.iter().filter_map(find).map(Raw::get);
+        let canonical = json::canonical_without(json, left_out.collect());
+        SkippedContent {
+            json: json.to_owned(),
+            hash: sha256_of(canonical.as_deref().unwrap_or(json)),
+        }
     }
 }
 

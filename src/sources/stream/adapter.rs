@@ -496,7 +496,11 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
     ) -> Report {
         match parking {
             Some(parking) => parking.conclude(ended, circumstances).await,
-            None => circumstances.report(ended, (self.reader.position)(source)),
+            None => {
+                let position = (self.reader.position)(source);
+                let content = || self.reader.skipped_content(source);
+                circumstances.report_or_skip(ended, position, content).await
+            }
         }
     }
 }

@@ -72,7 +72,7 @@ impl Idempotency {
     ///
     /// Each Kafka record takes effect once. The default key consists of the cluster, topic,
     /// partition, offset and timestamp. If your producer can send the same data twice, take the key
-    /// from the body with [`key_by`](StreamService::key_by), and turn on parking. A self-managed cluster needs
+    /// from the body with [`key_by`](StreamService::key_by). A self-managed cluster needs
     /// [`original_servers`](StreamService::original_servers).
     ///
     /// Within a partition, records with the same Kafka key run in order, and so do all records

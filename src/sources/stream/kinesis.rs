@@ -74,7 +74,7 @@ impl Idempotency {
     /// Each stream record takes effect once, and records with the same partition key run in order.
     /// The default key consists of the stream, the shard and the sequence number. If your producer
     /// can send the same data twice, take the key from the body with
-    /// [`key_by`](StreamService::key_by), and turn on parking. The manual has more in `docs/streams.md`.
+    /// [`key_by`](StreamService::key_by). The manual has more in `docs/streams.md`.
     ///
     /// ```no_run
     /// use lambda_idempotency::stream::KinesisRecord;
@@ -98,7 +98,7 @@ impl Idempotency {
     /// each portion waits for the one before. If the MD5 checksum of an aggregate is wrong, the crate
     /// passes the data to the decoder as one record.
     ///
-    /// Aggregates need `key_by` and parking: see `docs/streams.md#choose-a-key`. A part's default key consists of
+    /// Aggregates need `key_by`: see `docs/streams.md#choose-a-key`. A part's default key consists of
     /// the aggregate's id and the part's position in it, so it changes if the producer library sends
     /// the part again after a reshard.
     ///

@@ -38,6 +38,7 @@ mod reader;
 mod record;
 mod response;
 mod service;
+mod skipped;
 
 #[cfg(feature = "dynamodb-streams")]
 pub use self::change::Change;

@@ -292,7 +292,7 @@ impl ParkingContext {
             let again = attempt_again(circumstances, Some(identity), |_| write_set);
             ended = Box::pin(again).await.after(ended.totals);
         }
-        let mut report = circumstances.report(ended, None);
+        let mut report = circumstances.report(ended);
         self.note_parking(&mut report);
         report
     }

@@ -55,7 +55,7 @@ pub(super) type LaneOf<S> = dyn Fn(&S) -> Result<Lane, Error> + Send + Sync;
 /// `docs/streams.md`.
 ///
 /// Some stream records that can never succeed do not fail the invocation. They are
-/// [parked](Self::park_permanent), or else skipped with an `ERROR`: see
+/// [parked](Self::park_permanent), or else saved and skipped with an `ERROR`: see
 /// `docs/streams.md#if-a-stream-record-fails`.
 pub struct StreamService<B, S> {
     processor: Processor<StreamAdapter<B, S>>,
@@ -118,15 +118,15 @@ impl<B, S> StreamService<B, S> {
     /// blank string, the stream record fails.
     ///
     /// The id has to name one event, and not an item that changes. If a completed key comes again, the
-    /// crate compares the fields that your handler's type reads, and parks a record that differs. So
-    /// each batch fails unless you also call [`park_permanent`](Self::park_permanent): see
+    /// crate compares the fields that your handler's type reads. A record that differs is
+    /// [parked](Self::park_permanent), or else saved and skipped with an `ERROR`: see
     /// `docs/streams.md#if-a-key-comes-again-with-another-payload`.
     ///
     /// ```
     /// # use lambda_idempotency::stream::StreamService;
     /// # struct Sale { sale_id: String }
     /// # fn wrap<S>(service: StreamService<Sale, S>) {
-    /// let service = service.key_by(|sale: &Sale| sale.sale_id.clone()).park_permanent("parked");
+    /// let service = service.key_by(|sale: &Sale| sale.sale_id.clone());
     /// # }
     /// ```
     ///
@@ -402,7 +402,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
     ///   `partial_responses`, also if a failed stream record has no readable sequence number or
     ///   offset.
     /// - [`ErrorKind::Configuration`] if the stream belongs to the idempotency table or the parking
-    ///   table, if the parking table's name is empty, if `key_by` lacks parking, if `original_servers` is missing or
+    ///   table, if the parking table's name is empty, if `original_servers` is missing or
     ///   is not a list of servers, if `order_by` names no key attribute, or if several stream records have the same
     ///   default key.
     pub async fn process(
@@ -509,18 +509,6 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         }
         if matches!(adapter.comparison, Comparison::Chosen(_)) {
             shared.require_records("a fingerprint")?;
-        }
-        if adapter.has_key_by()
-            && shared.keeps_records()
-            && matches!(adapter.comparison, Comparison::Read { .. })
-            && adapter.parking.is_none()
-        {
-            return wrong(
-                "the service has `key_by` but no parking, so nothing was run: a correction under a used \
-                 key could be neither processed nor kept. Check that your handler is fit for parking, and \
-                 add `park_permanent`. More: docs/parking.md#turn-on-parking"
-                    .to_owned(),
-            );
         }
         let mut identities = HashSet::new();
         let mut in_doubt = records.iter().filter(|record| {

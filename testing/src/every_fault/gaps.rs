@@ -50,8 +50,8 @@ gaps! {
         that your messages can be decoded and have a key",
     /// A message that its producer sends again would get a new key, and take effect twice.
     NotSentAgain: "not tried: the producer sends a message again, because the copy would get a new key and take \
-        effect twice. If your data has an id that no other message has, set `.key(…)` or `.key_by(…)` to it, and on a stream \
-        also `.park_permanent(…)`. If it has \
+        effect twice. If your data has an id that no other message has, set `.key(…)` or `.key_by(…)` to it, and on a deployed \
+        stream also `.park_permanent(…)`. If it has \
         only the id of an order or the like, that key would drop later messages, so keep your key and accept this gap: \
         docs/testing.md#check-the-gaps",
     /// The key depends on a value that a redrive from the dead-letter queue replaces.

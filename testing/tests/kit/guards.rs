@@ -35,6 +35,35 @@ async fn a_stream_is_drained_although_a_tied_record_is_skipped() -> Result<(), T
 }
 
 #[tokio::test]
+async fn a_correction_in_a_stream_is_saved_whatever_fails() -> Result<(), TestError> {
+    let lab = Sandbox::builder().table("items", ["id"]).start().await?;
+    let mut stream = Stream::kinesis("sales", lab.clock());
+    for amount in [100, 110] {
+        stream.put("a", &json!({ "id": "a", "amount": amount }));
+    }
+    let add = async |message: Message<Value, KinesisRecord>| {
+        let total = Update::of("items").key("id", "total").add("amount :amount");
+        Ok(Transaction::new().write(total.value(":amount", &message.body["amount"])))
+    };
+    let wire = |lab: Sandbox| {
+        let service = lab.idempotency().build()?.kinesis(add);
+        Ok(service.key_by(|_| "a".to_owned()))
+    };
+    let is_saved = async |lab: Sandbox| {
+        assert_eq!(lab.items::<Value>("items").await?[0]["amount"], 100);
+        let records = lab.records().await?;
+        let mut results = records
+            .iter()
+            .filter_map(|record| record.get("data")?.as_s().ok());
+        assert!(results.any(|result| result.contains(r#"\"amount\":110"#)));
+        Ok(())
+    };
+    let cases = lab.every_fault().in_order().accept(Gap::NotSentAgain);
+    cases.run_stream_boxed(wire, &stream, is_saved).await?;
+    Ok(())
+}
+
+#[tokio::test]
 async fn an_update_or_else_a_put_counts_each_message() -> Result<(), TestError> {
     let lab = Sandbox::builder().table("items", ["id"]).start().await?;
     let count = async |_: Message<u32>| {

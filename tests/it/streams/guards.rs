@@ -141,7 +141,7 @@ async fn without_parking_it_is_skipped_with_an_error_that_names_its_position() {
     assert_eq!(errors.count(), 2, "{text}");
     for (at, cause) in [(1, "already has this version"), (2, "is outdated")] {
         let position = format!("{SHARD}:{}", sequence(at));
-        let parts = ["goes on without", &position, cause];
+        let parts = ["continues without", &position, cause];
         let has_all = |line: &str| parts.iter().all(|part| line.contains(part));
         assert!(text.lines().any(has_all), "{text}");
     }

@@ -15,6 +15,7 @@ mod parking;
 mod payloads;
 mod redrives;
 mod reports;
+mod skipped;
 mod steps;
 mod time;
 

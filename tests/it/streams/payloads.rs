@@ -69,30 +69,6 @@ async fn assert_total(lab: &Lab, total: u64) {
 }
 
 #[tokio::test]
-async fn without_parking_the_default_comparison_fails_before_any_record_runs() {
-    let lab = Lab::new().await;
-    let records = batch(0, &[sale("a", 100)]);
-    for service in [sales(&lab), sales(&lab).fingerprint_except("/at").unwrap()] {
-        let error = lab.stream(&service, &records).await.unwrap_err();
-        assert_eq!(error.kind(), ErrorKind::Configuration);
-        let error = error.to_string();
-        assert!(
-            error.contains("`park_permanent`") && !error.contains("fingerprint"),
-            "{error}"
-        );
-    }
-    assert_eq!(lab.wire.count(), 0);
-    for service in [
-        sales(&lab).fingerprint_at("/amount").unwrap(),
-        sales(&lab).fingerprint_body(),
-        sales(&lab).without_fingerprint(),
-    ] {
-        lab.stream(&service, &records).await.unwrap();
-    }
-    assert_total(&lab, 100).await;
-}
-
-#[tokio::test]
 async fn a_mismatch_with_a_completed_key_is_parked_once_without_a_redrive_key() {
     let lab = Lab::new().await;
     let parked = lab.create_table("parked", &["id"]).await;

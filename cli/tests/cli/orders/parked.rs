@@ -469,3 +469,29 @@ async fn a_lost_reply_and_a_denial_are_told_apart() {
             .expect(code, &[text]);
     }
 }
+
+#[tokio::test]
+async fn the_runbook_prints_skipped_records_and_forget_erases_them() {
+    let scene = Scene::start(Rules::All, &[]).await;
+    let idempotency = scene.shop().idempotency;
+    let service = idempotency.kinesis(async |_: Message<Value, KinesisRecord>| Ok(()));
+    let service = service.key_by(|_| "o-1".to_owned());
+    let mut stream = Stream::kinesis("sales", scene.sandbox.clock());
+    for amount in [100, 117, 118] {
+        stream.put("north", &json!({ "amount": amount }));
+    }
+    let function = async |event: Value, context| {
+        let event: StreamEvent = serde_json::from_str(&event.to_string())?;
+        Ok::<_, TestError>(json!(service.process(event, &context).await?))
+    };
+    stream.drain(&scene.sandbox, function).await;
+
+    let shown = scene.run_block("## A stream record was skipped", "");
+    shown.expect(0, &[":117}", ":118}"]);
+    assert!(!shown.output.contains(":100}"), "{}", shown.output);
+    for line in shown.output.lines().filter(|line| !line.starts_with(' ')) {
+        let (id, _) = line.split_once(": ").unwrap();
+        scene.run(&format!("forget {id} --yes")).expect(0, &[]);
+    }
+    assert_eq!(scene.sandbox.records().await.unwrap().len(), 1);
+}
