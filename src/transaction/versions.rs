@@ -12,6 +12,9 @@ use aws_sdk_dynamodb::types::AttributeValue;
 
 use crate::json;
 
+/// The seconds since the epoch have had this many digits since 2001.
+const EPOCH_SECONDS_DIGITS: usize = 10;
+
 /// Returns whether DynamoDB takes two values as equal. Numbers are compared by value.
 pub(super) fn is_equal(one: &AttributeValue, other: &AttributeValue) -> bool {
     match (one, other) {
@@ -70,8 +73,8 @@ pub(super) fn are_ordered(ours: &AttributeValue, stored: &AttributeValue) -> boo
     }
 }
 
-/// Compares two strings as numbers of any length, as release numbers, or as times. Returns `None` if
-/// they are none of these.
+/// Compares two strings as numbers of any length, as release numbers, as times, or by the first
+/// number in which they differ. Returns `None` if none of these applies.
 fn by_meaning(one: &str, other: &str) -> Option<Ordering> {
     match (Digits::of(one), Digits::of(other)) {
         // Fractions sort rightly by their bytes, so only the digits before the point can be in doubt.
@@ -81,8 +84,52 @@ fn by_meaning(one: &str, other: &str) -> Option<Ordering> {
         (Some(one), Some(other)) => {
             (one.prefix == other.prefix).then(|| one.numbers().cmp(other.numbers()))
         }
-        _ => Some(time(one)?.cmp(&time(other)?)),
+        _ => match (time(one), time(other)) {
+            (Some(one), Some(other)) => Some(one.cmp(&other)),
+            _ => by_first_different_number(one, other),
+        },
     }
+}
+
+/// Compares two strings whose first difference lies in a whole number, such as `9-0af` and `10-a3f`.
+/// Returns `None` if that number is negative, is a fraction of a second, or is followed by a letter.
+fn by_first_different_number(one: &str, other: &str) -> Option<Ordering> {
+    let pairs = one.bytes().zip(other.bytes());
+    let common_bytes = pairs.take_while(|(left, right)| left == right).count();
+    let common = one.get(..one.floor_char_boundary(common_bytes))?;
+    let prefix = trim_trailing_digits(common);
+    if prefix == "-" || prefix.strip_suffix('.').is_some_and(ends_with_seconds) {
+        return None;
+    }
+    let one = leading_number(one.strip_prefix(prefix)?)?;
+    let other = leading_number(other.strip_prefix(prefix)?)?;
+    Some(numeric_sort_key(one).cmp(&numeric_sort_key(other)))
+}
+
+/// Returns the ASCII letters and digits at the start of `text`, if they are one or more digits.
+/// Digits before a letter may belong to an id that sorts correctly by its bytes, such as a ULID.
+fn leading_number(text: &str) -> Option<&str> {
+    let mut words = text.split(|character: char| !character.is_ascii_alphanumeric());
+    let word = words.next()?;
+    let is_number = !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
+    is_number.then_some(word)
+}
+
+/// Returns whether `text` ends with the seconds of a clock time, or with seconds since the epoch.
+fn ends_with_seconds(text: &str) -> bool {
+    let before = trim_trailing_digits(text);
+    let digits = text.len() - before.len();
+    (digits == 2 && before.ends_with(':')) || digits >= EPOCH_SECONDS_DIGITS
+}
+
+fn trim_trailing_digits(text: &str) -> &str {
+    text.trim_end_matches(|character: char| character.is_ascii_digit())
+}
+
+/// Returns digits in a form that sorts by their value, however many there are.
+fn numeric_sort_key(digits: &str) -> (usize, &str) {
+    let digits = digits.trim_start_matches('0');
+    (digits.len(), digits)
 }
 
 /// A string that consists of digits and points, after a prefix without either: `10`, `v10` or
@@ -109,19 +156,16 @@ impl<'a> Digits<'a> {
     /// Returns whether the text is a whole number, or seconds since the epoch with a fraction. With
     /// fewer digits before its point, as in `1.10`, it is a release number.
     fn may_be_decimal(&self) -> bool {
-        const DIGITS_OF_SECONDS: usize = 10;
         let parts = self.digits.split_once('.');
         self.prefix.is_empty()
-            && parts
-                .is_none_or(|(whole, rest)| whole.len() >= DIGITS_OF_SECONDS && !rest.contains('.'))
+            && parts.is_none_or(|(whole, rest)| {
+                whole.len() >= EPOCH_SECONDS_DIGITS && !rest.contains('.')
+            })
     }
 
     /// Returns the numbers between the points, in a form that sorts by their values.
     fn numbers(&self) -> impl Iterator<Item = (usize, &'a str)> + use<'a> {
-        let numbers = self.digits.split('.');
-        numbers
-            .map(|number| number.trim_start_matches('0'))
-            .map(|digits| (digits.len(), digits))
+        self.digits.split('.').map(numeric_sort_key)
     }
 }
 

@@ -156,3 +156,64 @@ async fn an_older_message_never_wins_and_a_newer_one_is_never_stale() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_newer_version_fails_if_a_number_in_it_has_gained_a_digit() {
+    let mut trials = Trials::new().await;
+    for (older, newer) in [
+        ("9-0af", "10-a3f"),
+        ("19-0af", "100-a3f"),
+        ("2026-1-9", "2026-1-10"),
+        ("2026-01-05 9:30:00.0", "2026-01-05 14:00:00.0"),
+        ("ü9-a", "ü10-a"),
+        ("a-9-b", "a-10-b"),
+        // None of these points follows seconds.
+        ("r-12.9-a", "r-12.10-a"),
+        ("r:1.9-a", "r:1.10-a"),
+        ("r:123.9-a", "r:123.10-a"),
+        ("179000000.9-a", "179000000.10-a"),
+    ] {
+        let stored = json!({ "version": older });
+        let ours = json!({ "version": newer });
+        let put = |scene: &Scene<1>| scene.items[0].put_if_newer(scene.wanted(), &ours);
+        trials.assert(newer, [&stored], OTHER_ORDER, put).await;
+    }
+}
+
+#[tokio::test]
+async fn a_late_version_stays_stale_if_its_bytes_sort_correctly() {
+    let pairs = [
+        ["8-fff", "9-0af"],
+        ["09-fff", "10-0af"],
+        ["2026-1-8", "2026-1-9"],
+        ["a-", "a-1"],
+        ["ä-1", "ö-1"],
+        // ULIDs, KSUIDs and UUIDs, with a suffix.
+        [
+            "01JH8ZK3T5W6X7Y8Z9ABC123XY#1",
+            "01JH8ZK3T5W6X7Y8Z9ABC9ZZXY#1",
+        ],
+        [
+            "01JH8ZK3T5W6X7Y8Z9ABCDEF10#1",
+            "01JH8ZK3T5W6X7Y8Z9ABCDEF9Z#1",
+        ],
+        [
+            "2Hk123aQ0pXbYcZdWeVfUgThSiR-1",
+            "2Hk9zzaQ0pXbYcZdWeVfUgThSiR-1",
+        ],
+        [
+            "0194a3b2-123f-7abc-8def-0123456789ab/1",
+            "0194a3b2-9fff-7abc-8def-0123456789ab/1",
+        ],
+        [
+            "0194a3b2-0999-7abc-8def-0123456789ab/1",
+            "0194a3b2-1000-7abc-8def-0123456789ab/1",
+        ],
+        // A negative number, and fractions of a second.
+        ["-10 a", "-9 a"],
+        ["2026-01-31 10:00:05.25 UTC", "2026-01-31 10:00:05.5 UTC"],
+        ["2026-01-31T10:00:05.25", "2026-01-31T10:00:05.5"],
+        ["1790000000.25-a", "1790000000.5-a"],
+    ];
+    assert_rising(&pairs.map(|pair| pair.map(str::to_owned))).await;
+}
