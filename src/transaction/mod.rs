@@ -209,7 +209,7 @@ impl<R> Transaction<R> {
     /// # Edge cases
     ///
     /// - A change that has the stored version, and differs only in a later time, is dropped as
-    ///   `stale`. Any number of a billion or more counts as a time: see
+    ///   `stale`. A number can count as such a time if it fits the years 2025 to 2059: see
     ///   `docs/effects.md#if-two-changes-have-the-same-version`.
     /// - A UTC time in RFC 3339, such as `2026-01-31T10:00:05.25Z`, is ordered correctly with any
     ///   number of decimals. Other strings are compared byte by byte, and the crate does not notice

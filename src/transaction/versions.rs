@@ -31,21 +31,39 @@ pub(super) fn is_same_version(one: &AttributeValue, other: &AttributeValue) -> b
     is_equal(one, other) || time_of(one).is_some_and(|one| time_of(other) == Some(one))
 }
 
-/// Returns whether both values are times, and `ours` is not the earlier one. A time is a timestamp,
-/// or a number of a billion or more, as the seconds since the epoch have been since 2001.
+/// Returns whether both values are times, and `ours` is not the earlier one.
 pub(super) fn is_same_or_later_time(ours: &AttributeValue, stored: &AttributeValue) -> bool {
-    let is_at_least = |one, other| json::compare_numbers(one, other).is_some_and(Ordering::is_ge);
     // Many programs write UTC without a zone.
     let timestamp = |text: &str| time(text).or_else(|| time(&[text, "Z"].concat()));
     match (ours, stored) {
         (AttributeValue::N(ours), AttributeValue::N(stored)) => {
-            is_at_least(stored, "1e9") && is_at_least(ours, stored)
+            are_epoch_times(ours, stored) && is_at_least(ours, stored)
         }
         (AttributeValue::S(ours), AttributeValue::S(stored)) => {
             matches!((timestamp(ours), timestamp(stored)), (Some(ours), Some(stored)) if ours >= stored)
         }
         _ => false,
     }
+}
+
+/// Returns whether two numbers are times since the epoch in the same unit, from seconds to
+/// nanoseconds. A repeat writes a time near the present, so the range for `ours` is narrow, and
+/// leaves out most large amounts. The stored time can be much older.
+fn are_epoch_times(ours: &str, stored: &str) -> bool {
+    const SEPTEMBER_2001: u64 = 1_000_000_000;
+    const START_2025: u64 = 1_735_689_600;
+    const START_2060: u64 = 2_840_140_800;
+    [0, 3, 6, 9].into_iter().any(|exponent| {
+        let has_reached =
+            |number: &str, seconds: u64| is_at_least(number, &format!("{seconds}e{exponent}"));
+        has_reached(ours, START_2025)
+            && !has_reached(ours, START_2060)
+            && has_reached(stored, SEPTEMBER_2001)
+    })
+}
+
+fn is_at_least(number: &str, bound: &str) -> bool {
+    json::compare_numbers(number, bound).is_some_and(Ordering::is_ge)
 }
 
 /// Returns how DynamoDB sorts two values. The result is `None` unless both are numbers, both are

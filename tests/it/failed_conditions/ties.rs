@@ -29,15 +29,38 @@ async fn a_tie_fails_if_its_value_is_a_change() {
         (json!(ten), json!(eleven), Stale),
         (json!(eleven), json!(ten), TIE),
         (json!({ "at": ten }), json!({ "at": eleven }), Stale),
-        (json!(1_000_000_000), json!(1_000_000_060), Stale),
-        (json!(1_000_000_060), json!(1_000_000_000), TIE),
-        (json!(999_999_999), json!(1_000_000_060), TIE),
+        (json!(1_790_000_000), json!(1_790_000_060), Stale),
+        (json!(1_790_000_060), json!(1_790_000_000), TIE),
     ];
     let action = Update("SET version = :v, field = :field");
     for (stored, ours, end) in rows {
         let rows = [(json!({ "version": 8, "field": stored }), end)];
         let values = json!({ ":v": 8, ":field": ours });
         trials.guard(action, OLDER, values, &rows).await;
+    }
+}
+
+#[tokio::test]
+async fn a_larger_number_is_a_later_time_only_in_the_years_2025_to_2059() {
+    let mut trials = Trials::new().await;
+    let action = Update("SET version = :v, field = :field");
+    for unit in [1_u64, 1_000, 1_000_000, 1_000_000_000] {
+        let billion = 1_000_000_000 * unit;
+        let start = 1_735_689_600 * unit;
+        let limit = 2_840_140_800 * unit;
+        for (stored, ours, end) in [
+            // A balance grows.
+            (1_500_000_000 * unit, 1_600_000_000 * unit, TIE),
+            (billion, start - 1, TIE),
+            (billion, start, Stale),
+            (billion, limit - 1, Stale),
+            (billion, limit, TIE),
+            (billion - 1, start, TIE),
+        ] {
+            let rows = [(json!({ "version": 8, "field": stored }), end)];
+            let values = json!({ ":v": 8, ":field": ours });
+            trials.guard(action, OLDER, values, &rows).await;
+        }
     }
 }
 
