@@ -1,4 +1,4 @@
-//! Finds the producer's part in an event of S3 or of EventBridge.
+//! Recognizes AWS's events in a payload, and finds the producer's part in those of S3 and EventBridge.
 //!
 //! A producer that publishes a payment twice gets two events from AWS, with different ids and times.
 //! Those must not make the second copy fail. The values that are left out are slices of the message.
@@ -143,6 +143,16 @@ pub(super) fn is_s3_record(record: Raw<'_>) -> bool {
     let source = record.pick(["eventSource", "EventSource"]);
     matches!(source, Some([Some(source), None] | [None, Some(source)])
         if source.text().is_some_and(|source| source == "aws:s3"))
+}
+
+/// Returns whether the data of a Kinesis record is a change of a DynamoDB table. DynamoDB can write
+/// such a change twice, so the record's own id is no key for it.
+#[cfg(any(feature = "event", feature = "kinesis"))]
+pub(super) fn is_change_of_table(data: &[u8]) -> bool {
+    let change = serde_json::from_slice::<Raw<'_>>(data).ok();
+    let members = change.and_then(|change| change.pick(["eventSource", "tableName"]));
+    matches!(members, Some([Some(source), Some(_)])
+        if source.text().is_some_and(|source| source == "aws:dynamodb"))
 }
 
 /// Returns the values of an object that none of these paths leads to or through.

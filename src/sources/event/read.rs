@@ -14,7 +14,7 @@ use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
 use crate::message::Delivery;
 use crate::protocol::hash::sha256_of;
-use crate::sources::aws_events::OF_EVENT_BRIDGE;
+use crate::sources::aws_events::{OF_EVENT_BRIDGE, is_change_of_table};
 use crate::store::TOKEN_ATTRIBUTE;
 use crate::transaction::write::table_name;
 
@@ -176,6 +176,35 @@ pub(super) fn refuse_own_records(
              an endless loop, so nothing was run. Give the pipe a filter that leaves them out, or \
              keep them in a separate table",
         )),
+    }
+}
+
+/// Fails if a pipe reads a stream whose first record holds a change of a DynamoDB table. Call it
+/// only if no key was chosen.
+pub(super) fn refuse_table_changes(events: &[Result<Event, Error>]) -> Result<(), Error> {
+    if let Some(Ok(first)) = events.first()
+        && first.sender == Sender::Pipe(PipeSource::Stream)
+        && data_bytes(first).is_some_and(|data| is_change_of_table(&data))
+    {
+        return Err(Error::new(
+            ErrorKind::Configuration,
+            "the pipe's stream holds the changes of a DynamoDB table, so nothing was run: DynamoDB \
+             can write a change twice, and with the default key, it would take effect twice. Name \
+             each change with `key_by`, and leave its `eventID` out with `fingerprint_except`. If \
+             the function is already deployed, first follow the row for such a pipe in \
+             CHANGELOG.md#upgrading. More: docs/events.md#eventbridge-pipes",
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the `data` of a pipe's record, which is in Base64 unless a transformer has parsed it.
+fn data_bytes(event: &Event) -> Option<Vec<u8>> {
+    let record = json::from_str::<Raw<'_>>(event.json()).ok()?;
+    let data = record.member("data")?;
+    match data.text() {
+        Some(encoded) => json::decode_base64(&encoded),
+        None => Some(data.get().into()),
     }
 }
 

@@ -382,6 +382,9 @@ impl<B: Send + 'static> EventService<B> {
         if matches!(self.processor.adapter.comparison, Comparison::Chosen(_)) {
             shared.require_records("a fingerprint")?;
         }
+        if shared.needs_keys() && !self.processor.adapter.is_key_set {
+            read::refuse_table_changes(&events)?;
+        }
         let lacks_chosen_key = |event| self.processor.adapter.lacks_chosen_key(event);
         if events.iter().flatten().any(lacks_chosen_key) {
             shared.refuse_steps_without_key(&KEY_ADVICE)?;

@@ -21,6 +21,7 @@ use crate::json::Raw;
 use crate::message::source::sealed::Sealed;
 use crate::message::{Handler, HandlerError, Origin, Source, SourceKind};
 use crate::protocol::record_id::join;
+use crate::sources::aws_events::is_change_of_table;
 use crate::sources::batch::Lane;
 use crate::sources::decode::{decode_error, decode_json};
 
@@ -269,13 +270,6 @@ fn read(event: Raw<'_>) -> Result<Batch<KinesisRecord>, Error> {
         has_parts.then_some(KeyRisk::Warning(AGGREGATES))
     };
     Ok(Batch { records, key_risk })
-}
-
-fn is_change_of_table(data: &[u8]) -> bool {
-    let change = serde_json::from_slice::<Raw<'_>>(data).ok();
-    let members = change.and_then(|change| change.pick(["eventSource", "tableName"]));
-    matches!(members, Some([Some(source), Some(_)])
-        if source.text().is_some_and(|source| source == "aws:dynamodb"))
 }
 
 fn broken_aggregate() -> Error {

@@ -9,6 +9,7 @@ mod reports;
 mod senders;
 mod sources;
 mod steps;
+mod table_changes;
 
 use std::time::Duration;
 
