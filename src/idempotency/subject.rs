@@ -132,6 +132,21 @@ impl Shared {
         self.keeps_records() && self.retention >= Retention::OF_QUEUE
     }
 
+    /// Fails if only a short retention turns the default comparison off. A user who has called
+    /// `fingerprint_except` expects all other fields to be compared.
+    #[cfg(feature = "sqs")]
+    pub(crate) fn require_retention_to_compare(&self) -> Result<(), Error> {
+        if self.may_compare() || !self.keeps_records() {
+            return Ok(());
+        }
+        Err(Error::new(
+            ErrorKind::Configuration,
+            "`fingerprint_except` compares nothing with a retention below 14 days, so nothing was \
+             run. Raise the retention, or call `without_fingerprint()` instead, which takes any \
+             body with a completed key for a duplicate. More: docs/keys.md#choose-what-is-compared",
+        ))
+    }
+
     /// Fails if the user has chosen `Claim::ByVersion`. `feature` names what needs the records.
     pub(crate) fn require_records(&self, feature: &str) -> Result<(), Error> {
         if self.mode != Mode::ByVersion {

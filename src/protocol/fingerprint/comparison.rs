@@ -38,6 +38,12 @@ impl Default for Comparison {
 }
 
 impl Comparison {
+    /// Returns whether `fingerprint_except` is in effect.
+    #[cfg(feature = "sqs")]
+    pub(crate) fn has_exceptions(&self) -> bool {
+        matches!(self, Self::Read { except } if !except.is_empty())
+    }
+
     /// Adds a field from `fingerprint_at`. That replaces any other kind of comparison.
     pub(crate) fn add_field(&mut self, pointer: &str) -> Result<(), Error> {
         let mut chosen = match self {

@@ -123,6 +123,15 @@ impl<B: Send + 'static> EventAdapter<B> {
         self.needs_key && !self.is_key_set && event.sender == Sender::Pipe(PipeSource::Queue)
     }
 
+    /// Returns whether `fingerprint_except` applies to the event only if the retention is long enough.
+    pub(super) fn exceptions_need_retention(&self, event: &Event) -> bool {
+        self.comparison.has_exceptions() && self.has_producer_key(event) && !event.is_of_stream()
+    }
+
+    fn has_producer_key(&self, event: &Event) -> bool {
+        self.key.place().is_none_or(|key| key.is_of_producer(event))
+    }
+
     /// Like `read`, but a panic of the user's decoder or key function fails only this event (I6).
     pub(super) fn read_contained(&self, event: &Event) -> Read<B> {
         catch_unwind(AssertUnwindSafe(|| self.read(event)))
@@ -158,11 +167,10 @@ impl<B: Send + 'static> EventAdapter<B> {
     /// share an id of AWS, the fingerprint also covers what distinguishes them: the `eventID` of a
     /// record that also has a `messageId`, or the fields that someone has added to an AWS event.
     fn fingerprint(&self, event: &Event, skipped: Vec<&str>) -> Result<Option<Fingerprint>, Error> {
-        let has_key_of_producer = self.key.place().is_none_or(|key| key.is_of_producer(event));
         // A stream does not retry a mismatch with a completed key, so any retention is long enough.
         let may_compare = self.may_compare || (self.needs_key && event.is_of_stream());
         let mut fingerprint = match &self.comparison {
-            Comparison::Read { except } if may_compare && has_key_of_producer => {
+            Comparison::Read { except } if may_compare && self.has_producer_key(event) => {
                 return Ok(event.fingerprint_by_default(skipped, except));
             }
             // The fingerprint's scheme does not name the envelope. Fingerprints are compared only

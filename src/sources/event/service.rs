@@ -226,6 +226,12 @@ impl<B> EventService<B> {
     ///
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer does not start
     /// with `/`, or has a wrong escape.
+    ///
+    /// # Edge cases
+    ///
+    /// With a key from the producer and a retention below 14 days, nothing would be compared, so the
+    /// service refuses each event, unless it keeps no records. A pipe from a stream or a broker
+    /// compares with any retention.
     pub fn fingerprint_except(mut self, pointer: &str) -> Result<Self, Error> {
         self.processor.adapter.comparison.add_exception(pointer)?;
         Ok(self)
@@ -381,6 +387,10 @@ impl<B: Send + 'static> EventService<B> {
         read::refuse_own_records(&events, &shared.consumer, shared.engine.store.table())?;
         if matches!(self.processor.adapter.comparison, Comparison::Chosen(_)) {
             shared.require_records("a fingerprint")?;
+        }
+        let needs_retention = |event| self.processor.adapter.exceptions_need_retention(event);
+        if events.iter().flatten().any(needs_retention) {
+            shared.require_retention_to_compare()?;
         }
         if shared.needs_keys() && !self.processor.adapter.is_key_set {
             read::refuse_table_changes(&events)?;

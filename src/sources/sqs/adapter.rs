@@ -131,7 +131,7 @@ impl<B> SqsAdapter<B> {
         Ok((Some(key), fingerprint))
     }
 
-    fn has_key_of_producer(&self) -> bool {
+    pub(super) fn has_key_of_producer(&self) -> bool {
         self.key.place().is_none_or(Key::is_user_data)
     }
 }

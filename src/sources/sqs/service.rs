@@ -235,9 +235,13 @@ impl<B> SqsService<B> {
     /// # Edge cases
     ///
     /// The method changes the default comparison, and does not turn it on. That comparison is off
-    /// for a key from AWS, for a pointer to S3, with a retention below 14 days, and with
-    /// `Claim::ByVersion`. AWS's ids never come with two bodies, and each copy of a payload in S3 has
-    /// another pointer. In a field that is compared, `null` differs from a missing value.
+    /// for a key from AWS, for a pointer to S3, and with `Claim::ByVersion`. AWS's ids never come with
+    /// two bodies, and each copy of a payload in S3 has another pointer. In a field that is compared,
+    /// `null` differs from a missing value.
+    ///
+    /// A retention below 14 days also turns the default comparison off. If you call this method
+    /// with such a retention and a key from the producer, the service refuses each batch, unless it
+    /// keeps no records.
     pub fn fingerprint_except(mut self, pointer: &str) -> Result<Self, Error> {
         self.processor.adapter.comparison.add_exception(pointer)?;
         Ok(self)
@@ -436,7 +440,8 @@ impl<B: Send + 'static> SqsService<B> {
     ///
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the service has a
     /// fingerprint and uses [`Claim::ByVersion`](crate::Claim::ByVersion). In the other modes, also
-    /// if it has an envelope but no key, or a Powertools key but no explicit retention.
+    /// if it has an envelope but no key, a Powertools key but no explicit retention, or a retention
+    /// that is too short for [`fingerprint_except`](Self::fingerprint_except).
     pub async fn process(
         &self,
         batch: impl Into<SqsBatch>,
@@ -484,6 +489,9 @@ impl<B: Send + 'static> SqsService<B> {
         }
         if adapter.key.place().is_some_and(Key::is_of_powertools) {
             shared.require_retention()?;
+        }
+        if adapter.comparison.has_exceptions() && adapter.has_key_of_producer() {
+            shared.require_retention_to_compare()?;
         }
         Ok(())
     }

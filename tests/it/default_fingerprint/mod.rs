@@ -220,6 +220,41 @@ async fn nothing_is_compared_for_an_id_of_aws_a_short_retention_or_a_pointer()
 }
 
 #[tokio::test]
+async fn an_exception_with_a_short_retention_refuses_the_batch() -> Result<(), TestError> {
+    let short = Duration::from_secs(Retention::days(14).as_secs() - 1);
+    for shop in Shop::in_each_mode().await? {
+        let service = |builder: IdempotencyBuilder| {
+            let service = shop.keyed(builder.build().unwrap().sqs(count::<Payment>));
+            service.fingerprint_except("/sent_at").unwrap()
+        };
+        let refusing = service(shop.builder().retention(short));
+        let context = crate::support::context(shop.sandbox.now() + Duration::from_secs(30));
+        let batch = crate::support::batch([crate::support::Record::new("m", body(40, 1))]);
+        let error = refusing.process(batch, &context).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Configuration);
+        for advice in ["Raise the retention", "`without_fingerprint()`"] {
+            assert!(error.to_string().contains(advice), "{error}");
+        }
+        assert!(shop.sandbox.items::<Value>("totals").await?.is_empty());
+
+        let raised = service(shop.builder().retention(Retention::days(14)));
+        let ends = shop.ends(&raised, [payment(40, 1), payment(50, 2)]).await;
+        assert_eq!(ends, [Completed, Mismatch]);
+        let blind = refusing.clone().without_fingerprint();
+        assert_eq!(shop.ends(&blind, [payment(50, 2)]).await, [Duplicate]);
+
+        // These compare nothing with any retention.
+        let by_id = refusing.key(Key::message_id());
+        assert_eq!(shop.ends(&by_id, [payment(40, 1)]).await, [Completed]);
+        let by_version = shop.builder().retention(short).claim(Claim::ByVersion);
+        let by_version = by_version.build()?.sqs(async |_: Message<Payment>| Ok(()));
+        let by_version = shop.keyed(by_version).fingerprint_except("/sent_at")?;
+        assert_eq!(shop.ends(&by_version, [payment(40, 1)]).await, [Completed]);
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_deployment_that_changes_the_type_fails_no_redelivery() -> Result<(), TestError> {
     for shop in Shop::in_each_mode().await? {
         shop.ends(&shop.service::<Payment>(), [payment(40, 1)])

@@ -322,6 +322,33 @@ async fn a_pipe_from_a_stream_compares_with_any_retention() {
 }
 
 #[tokio::test]
+async fn an_exception_with_a_short_retention_refuses_all_events_but_those_of_a_stream() {
+    let lab = Lab::new().await;
+    let short = lab
+        .builder()
+        .retention(Retention::days(13))
+        .build()
+        .unwrap();
+    let by_id = short.event(async |_: Message<Value, Event>| Ok(()));
+    let by_id = by_id.fingerprint_except("/sent_at").unwrap();
+    let service = by_id.clone().key_by(|_| "p-1".to_owned());
+    let pipe = service.clone().pipe();
+    for (service, event) in [(&service, sns(1, &over(10))), (&pipe, queued(1, &over(10)))] {
+        let error = invoke(&lab, service, event).await.unwrap_err();
+        assert_eq!(error.kind(), lambda_idempotency::ErrorKind::Configuration);
+        assert!(error.to_string().contains("below 14 days"), "{error}");
+        assert!(lab.take_reports().is_empty());
+    }
+    assert_eq!(end_of(&lab, &by_id, &sns(1, &over(10))).await, PAID);
+    for (copy, amount, end) in [(1, 10, PAID), (2, 10, DUPLICATE), (3, 90, PASSED)] {
+        let mut paid = over(amount);
+        paid["sent_at"] = copy.into();
+        let event = streamed("aws:kinesis", copy, &paid);
+        assert_eq!(end_of(&lab, &pipe, &event).await, end);
+    }
+}
+
+#[tokio::test]
 async fn a_new_input_transformer_fails_no_repeat() {
     let lab = Lab::new().await;
     let service = with_one_key(&lab).pipe();
