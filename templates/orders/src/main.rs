@@ -2,6 +2,9 @@
 //!
 //! Keep the consumers' names once you have deployed: under another name, every message is new.
 
+// Warns of a builder such as `put_item()` that is neither sent nor added to a transaction.
+#![cfg_attr(not(test), warn(unused_results))]
+
 mod orders;
 mod provider;
 #[cfg(test)]

@@ -37,7 +37,7 @@ async fn run_together<B: Send + 'static>(
         }
     };
     let ended = worker.run_until(shutdown).await;
-    stop.send_replace(true);
+    let _ = stop.send_replace(true);
     ended
 }
 

@@ -3,6 +3,7 @@
 mod calls;
 mod comparison;
 mod conditions;
+mod forgotten_write;
 mod forwarding;
 mod habits;
 mod harness;
@@ -96,7 +97,11 @@ mod before {
     }
 }
 
+// The page turns this lint on only outside tests, and this program is built only as a test.
+#[deny(unused_results)]
 mod after {
+    #![cfg_attr(not(test), warn(unused_results))]
+
     use aws_config::BehaviorVersion;
     use aws_sdk_dynamodb::{Client, types::AttributeValue};
     use lambda_idempotency::{DynamoDbStore, HandlerError, Idempotency, IdempotencyBuilder};
@@ -148,6 +153,7 @@ mod after {
     use serde_json::{Value, json};
 
     #[tokio::test]
+    #[allow(unused_results, reason = "the page exempts tests")]
     async fn each_payment_counts_once() -> Result<(), TestError> {
         let sandbox = Sandbox::builder()
             .table("payments", ["payment_id"])
@@ -169,6 +175,7 @@ mod after {
     }
 
     #[tokio::test]
+    #[allow(unused_results, reason = "the page exempts tests")]
     async fn it_has_the_effects_of_the_old_function() -> Result<(), TestError> {
         use super::before::old_handle;
         use super::comparison::{compare, items};
