@@ -318,7 +318,12 @@ async fn the_changes_of_a_table_need_key_by_and_parking_finds_their_old_keys() {
         .await
         .unwrap_err();
     assert_eq!(error.kind(), lambda_idempotency::ErrorKind::Configuration);
-    for part in ["`key_by`", "`park_permanent`", "#if-dynamodb-sends"] {
+    for part in [
+        "`key_by`",
+        "`park_permanent`",
+        "CHANGELOG.md#upgrading",
+        "#if-dynamodb-sends",
+    ] {
         assert!(error.to_string().contains(part), "{error}");
     }
     lab.assert_counted(&["old", "a"]).await;
