@@ -137,7 +137,9 @@ impl EventKey {
             (KeyKind::Own, _, None) => Err(Error::new(
                 ErrorKind::MissingKey,
                 "no idempotency key: the event has no id from its source, or its id is empty, or \
-                 its `detail` is null. Choose a key with `EventKey::body` or `key_by`. \
+                 its `detail` is null. Choose a key with `EventKey::body` or `key_by`. If a schedule \
+                 sends a constant input, put the scheduled time into that input and use it as the \
+                 key, because a constant key would skip the next job. \
                  More: docs/events.md#choose-a-key",
             )),
         }

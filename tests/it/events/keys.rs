@@ -98,3 +98,19 @@ async fn a_missing_key_is_not_blamed_on_added_fields_if_there_are_none() {
     assert!(!error.to_string().contains("added"), "{error}");
     assert_eq!(lab.balance("a").await, 0);
 }
+
+#[tokio::test]
+async fn a_schedule_with_a_constant_input_is_advised_to_use_the_scheduled_time() {
+    let lab = Lab::new().await;
+    let constant = json!({ "job": "invoices" });
+    let error = invoke(&lab, &paying(&lab), constant).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::MissingKey);
+    assert!(error.to_string().contains("the scheduled time"), "{error}");
+
+    let advised = paying(&lab).key(EventKey::body("/time").unwrap());
+    for month in ["01", "01", "02"] {
+        let input = json!({ "job": "invoices", "time": format!("2027-{month}-01T00:00:00Z") });
+        invoke(&lab, &advised, input).await.unwrap();
+    }
+    assert_eq!(lab.balance("a").await, 20);
+}
