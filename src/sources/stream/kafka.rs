@@ -239,6 +239,12 @@ impl KafkaRecord {
     /// Gives the JSON of the body to `decode`.
     fn decode_with<T>(&self, decode: impl FnOnce(&[u8]) -> Result<T, Error>) -> Result<T, Error> {
         match &self.value {
+            Some(value) if value.starts_with(&[0]) => decode(value).map_err(|error| {
+                error.with_note(
+                    "the value begins with a zero byte, which may be the header of a schema \
+                     registry. Decode such values with `kafka_with`",
+                )
+            }),
             Some(value) => decode(value),
             None => decode(b"null").map_err(|_| {
                 Error::new(

@@ -82,6 +82,26 @@ async fn a_tombstone_fails_a_handler_that_takes_no_option() {
 }
 
 #[tokio::test]
+async fn the_error_for_a_value_that_begins_with_a_zero_byte_names_kafka_with() {
+    let lab = Lab::new().await;
+    for (value, has_header) in [
+        (&b"\0\0\0\0\x07{}"[..], true),
+        // This schema id is not UTF-8.
+        (b"\0\0\0\0\xff{}", true),
+        (b"{\0", false),
+    ] {
+        let mut record = entry(0, Some("k"), &json!({}));
+        record["value"] = base64(value).into();
+        let event = event(&json!({ "entries-0": [record] }));
+        assert!(lab.stream(&kafka(&lab), &event).await.is_err());
+        let error = lab.take_report().error.unwrap();
+        for advice in ["schema registry", "`kafka_with`"] {
+            assert_eq!(error.contains(advice), has_header, "{error}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_partial_response_names_every_undone_offset() {
     let lab = Lab::new().await;
     let service = kafka(&lab).partial_responses();
