@@ -42,6 +42,7 @@ pub(crate) enum Progress {
     HasSteps,
     /// It is completed or parked.
     Completed {
+        #[cfg_attr(not(feature = "streams"), allow(dead_code))]
         result: Option<String>,
         /// Whether its record is kept for as long as SQS can keep a message.
         outlasts_queue: bool,

@@ -22,7 +22,7 @@ pub use self::call::Done;
 pub use self::call_key::CallKey;
 #[cfg(any(feature = "event", feature = "streams"))]
 pub(crate) use self::parked::ParkedMark;
-pub(crate) use self::refusal::follow_verdict;
+pub(crate) use self::refusal::fail_if_parked;
 pub(crate) use self::subject::{Hints, KeyOrUnprotected};
 use crate::engine::{self, AttemptReport, Deadlines, Engine};
 use crate::error::Error;

@@ -23,8 +23,6 @@ pub(crate) enum Retry {
     /// The sender gets the error, and nothing is known of its retries. That holds for an HTTP client,
     /// the caller of a `run`, and a pipe whose records show neither their source nor an id.
     Caller,
-    /// A provider sends an event until it gets a success, and may count its attempts in the body.
-    Webhook,
 }
 
 /// What happens to a message that has met an obstacle.
@@ -38,8 +36,6 @@ pub(crate) enum Verdict {
     /// The message waits for the claim within its invocation, and blocks if the claim outlasts that
     /// wait (W1).
     Wait,
-    /// The sender is told that the key is in progress, so that it tries again.
-    Defer,
     /// The message is saved, and acknowledged without its work. Its report keeps the error (G7).
     Skip,
     /// The stream record is moved to the parking table.
@@ -51,12 +47,12 @@ pub(crate) enum Verdict {
 /// Returns what happens to a message that has met `obstacle`.
 pub(crate) fn verdict(obstacle: &Obstacle, retry: Retry) -> Verdict {
     use ObstacleKind::{Claim, FinalGuard, OtherPayload, ParkedKey, UnorderedVersions};
-    use Retry::{Caller, Invocation, PipeFromStream, Queue, Shard, ShardWithParking, Webhook};
-    use Verdict::{Block, Defer, FailAlone, Park, Replay, Skip, Wait};
+    use Retry::{Caller, Invocation, PipeFromStream, Queue, Shard, ShardWithParking};
+    use Verdict::{Block, FailAlone, Park, Replay, Skip, Wait};
 
     match (&obstacle.kind, obstacle.is_of_run) {
         (FinalGuard, _) => match retry {
-            Queue | Invocation | Caller | Webhook => FailAlone,
+            Queue | Invocation | Caller => FailAlone,
             PipeFromStream | Shard => Skip,
             ShardWithParking => Park,
         },
@@ -69,12 +65,12 @@ pub(crate) fn verdict(obstacle: &Obstacle, retry: Retry) -> Verdict {
             },
             true,
         ) => match retry {
-            Queue | Invocation | PipeFromStream | Shard | Caller | Webhook => Block,
+            Queue | Invocation | PipeFromStream | Shard | Caller => Block,
             ShardWithParking => Park,
         },
         (Claim | OtherPayload { .. } | ParkedKey, true) => Block,
         (Claim, false) => match retry {
-            Queue | Caller | Webhook => Block,
+            Queue | Caller => Block,
             Invocation | PipeFromStream | Shard | ShardWithParking => Wait,
         },
         (
@@ -88,11 +84,10 @@ pub(crate) fn verdict(obstacle: &Obstacle, retry: Retry) -> Verdict {
             Progress::Claimed { .. } => match retry {
                 Queue | Caller => Block,
                 Invocation | PipeFromStream | Shard | ShardWithParking => Wait,
-                Webhook => Defer,
             },
             // S3. The work is not done, and its saved results belong to the other payload.
             Progress::HasSteps => match retry {
-                Queue | Invocation | PipeFromStream | Shard | Caller | Webhook => Block,
+                Queue | Invocation | PipeFromStream | Shard | Caller => Block,
                 ShardWithParking => Park,
             },
             Progress::Completed { outlasts_queue, .. } => match retry {
@@ -101,13 +96,12 @@ pub(crate) fn verdict(obstacle: &Obstacle, retry: Retry) -> Verdict {
                 PipeFromStream | Shard if *is_by_default => Skip,
                 Queue | Invocation | PipeFromStream | Shard | Caller => Block,
                 ShardWithParking => Park,
-                Webhook => Replay,
             },
         },
         // P2. A stream has parked the key itself. Any other source would lose its message.
         (ParkedKey, false) => match retry {
             Shard | ShardWithParking => Replay,
-            Queue | Invocation | PipeFromStream | Caller | Webhook => Block,
+            Queue | Invocation | PipeFromStream | Caller => Block,
         },
     }
 }

@@ -123,11 +123,7 @@ pub(crate) fn log(span: &Span, report: &Report, log_keys: bool) {
 }
 
 /// Returns the record id that a log line has to carry itself, because the span is disabled.
-pub(crate) fn record_id_without_span<'r>(
-    span: &Span,
-    report: &'r Report,
-    log_keys: bool,
-) -> Option<&'r str> {
+fn record_id_without_span<'r>(span: &Span, report: &'r Report, log_keys: bool) -> Option<&'r str> {
     let record_id = report.record_id.as_deref();
     record_id.filter(|_| span.is_disabled() && log_keys)
 }

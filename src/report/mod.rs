@@ -13,8 +13,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-#[cfg(feature = "http")]
-pub(crate) use self::logging::record_id_without_span;
 pub(crate) use self::logging::{NotStarted, SpanFields, describe_as_consumer, log, span};
 pub use self::observer::Observer;
 pub(crate) use self::observer::{flush, tell};

@@ -23,9 +23,6 @@ pub enum Outcome {
     /// Another delivery has already committed the work. Lambda deletes the message. The handler did
     /// not run, except that it may have run with [`Claim::AtCommit`](crate::Claim::AtCommit), and
     /// its writes were then discarded.
-    ///
-    /// With the reason [`PayloadMismatch`](Reason::PayloadMismatch), a webhook has got the stored reply
-    /// although its query or body differs: see `docs/http.md#if-an-event-comes-again-with-another-body`.
     Duplicate,
     /// Another attempt holds the key. The message comes back.
     InProgress,

@@ -97,6 +97,7 @@ async fn the_reply_to_an_http_request_is_replayed_on_both_sides() {
         let language = here.language;
         let service = here.idempotency().http(accept).scope(Scope::anonymous());
         let service = service.key_by(move |_, order: &Value| call_key(language, &order["id"]));
+        let service = service.compare_requests(true);
 
         let headers = json!({ "Content-Type": "text/plain", "Set-Cookie": "secret=1" });
         let theirs = json!({ "statusCode": 202, "headers": headers, "body": "theirs" });

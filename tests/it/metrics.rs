@@ -320,21 +320,3 @@ async fn the_records_that_a_stream_goes_on_without_are_counted() {
         assert_eq!(line[name], count, "{name}: {line}");
     }
 }
-
-#[cfg(feature = "http")]
-#[tokio::test]
-async fn a_webhook_with_another_body_has_its_own_count() {
-    use lambda_idempotency::http::{HttpRequest, Scope};
-
-    let (lab, log) = (Lab::new().await, Log::default());
-    let service = observed(&lab, &log).http(async |_: HttpRequest<Value>| Ok(()));
-    let service = service.scope(Scope::anonymous()).key_at("/id").unwrap();
-    for (attempt, count) in [(1, Value::Null), (1, Value::Null), (2, json!(1))] {
-        let event = json!({ "id": "e", "attempt": attempt }).to_string();
-        let request = http::Request::post("/").body(event).unwrap();
-        assert_eq!(service.process(request).await.status(), 204);
-        let line = log.take_one();
-        assert_eq!(line["DuplicatePayloadMismatch"], count);
-        assert_eq!(line["Failed"], 0);
-    }
-}

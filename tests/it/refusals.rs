@@ -35,10 +35,9 @@ enum Source {
     Stream,
     StreamWithParking,
     Http,
-    Webhook,
 }
 
-const COLUMNS: [(&str, Source); 10] = [
+const COLUMNS: [(&str, Source); 9] = [
     ("SQS", Source::Sqs),
     ("FIFO", Source::Fifo),
     ("FIFO, `SqsRetries`", Source::FifoWithRetries),
@@ -48,7 +47,6 @@ const COLUMNS: [(&str, Source); 10] = [
     ("stream", Source::Stream),
     ("stream, parking", Source::StreamWithParking),
     ("HTTP", Source::Http),
-    ("webhook", Source::Webhook),
 ];
 
 #[derive(Clone, Copy, PartialEq)]
@@ -279,18 +277,14 @@ async fn deliver(
             let _ = service.process(event, &context).await;
             None
         }
-        Source::Http | Source::Webhook => {
+        Source::Http => {
             let function_of_request = function.clone();
             let service = idempotency.http(move |request: HttpRequest<Value>| {
                 let function = function_of_request.clone();
                 let handled = function.handle(request.body.clone(), request.attempt().clone());
                 async { Ok(handled.await?.returning(Reply::from(Response::new("")))) }
             });
-            let service = service.scope(Scope::anonymous());
-            let service = compared!(match source {
-                Source::Webhook => service.key_at("/id").unwrap(),
-                _ => service,
-            });
+            let service = compared!(service.scope(Scope::anonymous()));
             let request = Request::post("/").header("idempotency-key", key_of(&bodies[0]));
             let request = request.body(bodies[0].to_string()).unwrap();
             let response = service.process(request).await;

@@ -14,7 +14,7 @@ use axum::routing::post_service;
 use lambda_idempotency::{Error, Idempotency};
 
 pub use orders::{NewOrder, Order, Orders, orders};
-pub use payment_events::{PaymentEvent, PaymentEvents, payment_events, sign};
+pub use payment_events::{Payment, PaymentEvent, PaymentEvents, payment_events, sign};
 
 /// The consumer of both services. Under another name, every request would be new.
 pub const CONSUMER: &str = "shop";

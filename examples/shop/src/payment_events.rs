@@ -13,21 +13,28 @@ use sha2::Sha256;
 /// The header with the provider's signature: the HMAC-SHA256 of the body, in Base64.
 const SIGNATURE: &str = "x-signature";
 
-/// An event: `{"id": "e-1", "type": "payment.succeeded", "order_id": "o-1", "amount": 4000}`.
+/// An event: `{"id": "e-1", "type": "payment.succeeded", "data": {"order_id": "o-1", "amount": 4000}}`.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "type")]
 pub enum PaymentEvent {
     /// An order was paid.
     #[serde(rename = "payment.succeeded")]
     Succeeded {
-        /// The order that was paid.
-        order_id: String,
-        /// The amount in cents.
-        amount: u64,
+        /// The payment.
+        data: Payment,
     },
-    /// Any other type, with any fields. The shop accepts it, or the provider would keep sending it.
+    /// Any other type, with any `data`. The shop accepts it, or the provider would keep sending it.
     #[serde(other)]
     Other,
+}
+
+/// What was paid.
+#[derive(Debug, Deserialize)]
+pub struct Payment {
+    /// The order that was paid.
+    pub order_id: String,
+    /// The amount in cents.
+    pub amount: u64,
 }
 
 /// Adds what was paid to the orders.
@@ -44,14 +51,14 @@ impl Handler<PaymentEvent, RequestParts> for PaymentEvents {
         &self,
         request: HttpRequest<PaymentEvent>,
     ) -> Result<Transaction, HandlerError> {
-        let PaymentEvent::Succeeded { order_id, amount } = &request.body else {
+        let PaymentEvent::Succeeded { data } = &request.body else {
             return Ok(Transaction::new());
         };
         // Without the order the event fails, and the provider sends it again.
         let add = Update::of(&self.table)
-            .key("order_id", order_id)
+            .key("order_id", &data.order_id)
             .add("paid :amount")
-            .value(":amount", amount)
+            .value(":amount", data.amount)
             .when("attribute_exists(order_id)");
         Ok(Transaction::new().write(add))
     }
@@ -62,9 +69,12 @@ impl Handler<PaymentEvent, RequestParts> for PaymentEvents {
 /// The event's id is the key, because this provider has one event for each payment. If yours can have two, as Stripe
 /// can, this key adds the payment twice: see `docs/http.md#receive-a-webhook`.
 ///
+/// Only `data` is compared, because this provider counts its deliveries in another field, and each of its events has
+/// `data`. An event that reuses an id with different `data` gets 422.
+///
 /// # Errors
 ///
-/// None that input could cause: only if the JSON pointer of the key were wrong.
+/// None that input could cause: only if a JSON pointer were wrong.
 pub fn payment_events(
     idempotency: &Idempotency,
     table: &str,
@@ -77,7 +87,8 @@ pub fn payment_events(
     idempotency
         .http_with(move |request| read(request, &secret), events)
         .scope(Scope::anonymous())
-        .key_at("/id")
+        .key_at("/id")?
+        .fingerprint_at("/data")
 }
 
 /// Checks the signature, and reads the event.

@@ -24,7 +24,8 @@ fn order(key: &str, amount: u64) -> Request<String> {
 
 fn paid(delivery: u64) -> Request<String> {
     let event = json!({
-        "id": "e-1", "type": "payment.succeeded", "order_id": "o-1", "amount": 4000, "delivery": delivery,
+        "id": "e-1", "type": "payment.succeeded", "delivery": delivery,
+        "data": { "order_id": "o-1", "amount": 4000 },
     });
     signed(&event)
 }
@@ -65,6 +66,18 @@ async fn an_order_and_its_payment_count_once() -> Result<(), TestError> {
     let stored = lab.items::<Order>("orders").await?;
     assert_eq!(stored.len(), 1);
     assert_eq!((stored[0].amount, stored[0].paid), (4000, 4000));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_corrected_amount_under_a_used_event_id_is_refused() -> Result<(), TestError> {
+    let (lab, mut shop) = start(SECRET).await?;
+    shop.call(order("k-1", 4000)).await?;
+    shop.call(paid(1)).await?;
+    let data = json!({ "order_id": "o-1", "amount": 3000 });
+    let corrected = json!({ "id": "e-1", "type": "payment.succeeded", "data": data });
+    assert_eq!(shop.call(signed(&corrected)).await?.status(), 422);
+    assert_eq!(lab.items::<Order>("orders").await?[0].paid, 4000);
     Ok(())
 }
 
@@ -115,7 +128,7 @@ async fn an_event_of_another_type_is_accepted_but_a_broken_payment_is_not() -> R
 {
     let (_lab, mut shop) = start(SECRET).await?;
     for (kind, status) in [("customer.created", 204), ("payment.succeeded", 400)] {
-        let event = json!({ "id": kind, "type": kind, "customer": "c-1" });
+        let event = json!({ "id": kind, "type": kind, "data": { "customer": "c-1" } });
         assert_eq!(shop.call(signed(&event)).await?.status(), status);
     }
     Ok(())

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::engine::{AttemptReport, Deadlines, Protection, Success, WorkError};
 use crate::error::Error;
-use crate::idempotency::{Shared, follow_verdict};
+use crate::idempotency::{Shared, fail_if_parked};
 use crate::message::{Attempt, Source, SourceKind};
 use crate::protocol::fingerprint::Fingerprint;
 use crate::protocol::record_id::RecordKey;
@@ -111,7 +111,7 @@ impl Circumstances<'_> {
     pub(crate) fn report(self, ended: AttemptReport) -> Report {
         let mut report =
             (self.shared).report(ended, self.protection, self.why_unprotected, self.started);
-        follow_verdict(&mut report, self.retry);
+        fail_if_parked(&mut report, self.retry);
         report
     }
 }

@@ -20,7 +20,7 @@ use crate::error::{Error, ErrorKind};
 use crate::idempotency::{CallKey, KeyOrUnprotected, Shared};
 use crate::json::{self, Pointer, Scalar};
 use crate::key::missing_key::MissingKey;
-use crate::protocol::fingerprint::{FingerprintOf, Fingerprints};
+use crate::protocol::fingerprint::{ENDS_COMPARISON, FingerprintOf, Fingerprints};
 use crate::protocol::record_id::{Namespace, RecordKey, join, whole_key};
 use crate::report::Reason;
 use crate::sources::decode::decode_json;
@@ -72,7 +72,7 @@ pub(super) struct HttpAdapter<T> {
     pub(super) missing_key: MissingKey,
     pub(super) protects_put_and_delete: bool,
     /// Whether a request is compared with the first request that used its key. If this is `None`,
-    /// requests are compared, but a webhook with a key from its body is not rejected for a mismatch.
+    /// requests are compared, except that a webhook with a key from its body is refused.
     pub(super) compares_requests: Option<bool>,
     /// The only part of the body that is compared.
     pub(super) fingerprint_at: Option<FingerprintOf>,
@@ -157,13 +157,19 @@ impl<T> HttpAdapter<T> {
             }
             Err(error) => return Err(error.into()),
         };
+        let is_webhook = scope == ANONYMOUS && !matches!(self.key, KeyLocation::Header(_));
+        let compares_requests = match self.compares_requests {
+            Some(compares_requests) => compares_requests,
+            None if is_webhook => return Err(comparison_not_chosen().into()),
+            None => true,
+        };
         let route = match &self.route {
             Some(route) => {
                 if let Some(parameters) = context::parameters_of_prefix(parts) {
                     binding.set(BoundPart::Parameters, &parameters);
                 }
                 let route = route(parts);
-                if self.compares_requests != Some(false)
+                if compares_requests
                     && let Some(values) = context::values_in_template(parts, &route)
                 {
                     binding.set(BoundPart::TemplateValues, &values);
@@ -177,33 +183,18 @@ impl<T> HttpAdapter<T> {
                 context::path(parts).to_owned()
             }
         };
-        let is_default_of_webhook = self.compares_requests.is_none()
-            && scope == ANONYMOUS
-            && !matches!(self.key, KeyLocation::Header(_));
-        // Two Powertools keys can share a record id, as when a number is rounded. The second key
-        // must not get the first one's reply, so the record's fingerprint is left to the exact key.
-        binding.tolerates_mismatch = is_default_of_webhook && key.exact_value().is_none();
-        let rejects_mismatch = self.compares_requests.unwrap_or(!is_default_of_webhook);
         let whole = || fingerprint::of(parts, &route, bytes);
-        let chosen = match (
-            rejects_mismatch || binding.tolerates_mismatch,
-            &self.fingerprint_at,
-        ) {
+        let chosen = match (compares_requests, &self.fingerprint_at) {
             (true, Some(part)) => Some(part.compute(Some("http"), text_of(bytes)?)?),
-            (true, None) => Some(whole()),
+            (true, None) => {
+                if let Some(query) = fingerprint::ordered_query(parts) {
+                    binding.set(BoundPart::Query, &query);
+                }
+                Some(whole())
+            }
             (false, _) => None,
         };
-        let binds_steps = shared.engine.steps && self.compares_requests != Some(false);
-        let counts_whole = if rejects_mismatch {
-            self.fingerprint_at.is_none()
-        } else {
-            binds_steps
-        };
-        if counts_whole && let Some(query) = fingerprint::ordered_query(parts) {
-            binding.set(BoundPart::Query, &query);
-            binding.compares_query = rejects_mismatch;
-        }
-        let fingerprints = if binds_steps {
+        let fingerprints = if compares_requests && shared.engine.steps {
             Fingerprints::with_steps(chosen, whole().for_steps())
         } else {
             Fingerprints::only(chosen)
@@ -245,6 +236,22 @@ impl<T> KeyLocation<T> {
             },
         }
     }
+}
+
+/// Returns the error for a webhook that does not say what it compares. No default is safe, because
+/// the crate can't tell a corrected event from a retry in which the provider counts its attempts.
+fn comparison_not_chosen() -> Error {
+    Error::new(
+        ErrorKind::Configuration,
+        format!(
+            "a service with `Scope::anonymous()` and `key_at` or `key_by` must say how to tell a \
+             retry from a corrected event, so the handler did not run. Add \
+             `.fingerprint_at(\"/data\")` with a part that every event has, pings too, and that no \
+             retry changes, {ENDS_COMPARISON}. If retries are identical, add \
+             `.compare_requests(true)` instead. \
+             More: docs/http.md#if-an-event-comes-again-with-another-body"
+        ),
+    )
 }
 
 /// Returns the owner of the `run`s of a request with this scope.

@@ -44,11 +44,6 @@ pub(super) enum BoundPart {
 #[derive(Default)]
 pub(super) struct RequestBinding {
     hashes: BTreeMap<BoundPart, HeaderValue>,
-    /// Whether the query is compared for a stored reply, too, and not only for the results of
-    /// steps.
-    pub(super) compares_query: bool,
-    /// Whether the request is a webhook that gets the stored reply even if its fingerprint differs.
-    pub(super) tolerates_mismatch: bool,
     /// The request's scope, which owns the record of each `run` in the handler (I10). It is `None` for
     /// the anonymous scope, and for a request that its method leaves unprotected.
     pub(super) client: Option<String>,
@@ -90,7 +85,6 @@ impl RequestBinding {
     pub(super) fn difference_in(&self, stored: &Reply) -> Option<BoundPart> {
         self.hashes
             .iter()
-            .filter(|(part, _)| self.compares_query || **part != BoundPart::Query)
             .find_map(|(&part, hash)| (stored.headers().get(part.name())? != hash).then_some(part))
     }
 

@@ -17,7 +17,6 @@ mod respond;
 mod scope;
 mod service;
 mod source;
-mod webhook;
 
 pub use self::reply::{IntoReply, Reply};
 pub use self::scope::Scope;

@@ -18,20 +18,19 @@ use http::header::{ACCESS_CONTROL_REQUEST_METHOD, HeaderName, HeaderValue};
 use http::{Method, Request, Response, StatusCode};
 use http_body::Body;
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
-use tracing::{Instrument as _, Span};
+use tracing::Instrument as _;
 
 use super::adapter::{KeyLocation, ReadyRequest, Refused};
 use super::binding::{BoundPart, RequestBinding};
 use super::reply::Reply;
 use super::service::HttpService;
 use super::source::{HttpRequest, RequestParts};
-use super::{context, problem, rejection, webhook};
+use super::{context, problem, rejection};
 use crate::engine::{self, Deadlines, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::idempotency::KeyOrUnprotected;
 use crate::message::steps::{StepContext, StepStorage};
 use crate::message::{Attempt, HandlerError, Message, SourceKind};
-use crate::protocol::verdict::Retry;
 use crate::report::{Outcome, Report};
 use crate::transaction::{Prepared, Transaction, TransactionError};
 
@@ -153,19 +152,12 @@ impl<T: Send + 'static> HttpService<T> {
                 .boxed()
         };
         let source = Some(SourceKind::Http);
-        let retry = if binding.tolerates_mismatch {
-            Retry::Webhook
-        } else {
-            Retry::Caller
-        };
-        let run =
-            self.idempotency
-                .run_once(source, subject, None, deadlines, Box::new(handler), retry);
+        let run = self
+            .idempotency
+            .run_once(source, subject, None, deadlines, Box::new(handler));
         let run = crate::trace::with_x_ray(x_ray, run);
         let (ended, span) = run.await;
-        span.in_scope(|| {
-            self.reply_from_report(ended.report, &span, replies.into_inner(), &binding)
-        })
+        span.in_scope(|| self.reply_from_report(ended.report, replies.into_inner(), &binding))
     }
 
     /// Runs the handler, and returns what to commit. Only some headers of a reply are stored, so
@@ -221,7 +213,6 @@ impl<T: Send + 'static> HttpService<T> {
     fn reply_from_report(
         &self,
         report: Report,
-        span: &Span,
         replies: Option<Replies>,
         binding: &RequestBinding,
     ) -> Reply {
@@ -256,7 +247,6 @@ impl<T: Send + 'static> HttpService<T> {
         if let Some(part) = binding.difference_in(&stored) {
             return self.binding_mismatch(part);
         }
-        webhook::warn_if_tolerated(span, &report, self.idempotency.shared().engine.log_keys);
         let mut reply = stored.with_only_headers(&self.kept_headers);
         reply.set_header(REPLAYED, HeaderValue::from_static("true"));
         reply

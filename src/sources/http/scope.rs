@@ -49,8 +49,10 @@ impl Scope {
     /// requests, such as the provider of a webhook, or if no reply contains anything private.
     /// For a webhook, **check the provider's signature:** see `docs/http.md#receive-a-webhook`.
     ///
-    /// With this scope and a key from the body, a retry whose body has changed gets the stored reply
-    /// by default: see [`compare_requests`](super::HttpService::compare_requests).
+    /// If you combine this scope with `key_at` or `key_by`, you must also call
+    /// [`fingerprint_at`](super::HttpService::fingerprint_at) or
+    /// [`compare_requests`](super::HttpService::compare_requests). Otherwise each protected request
+    /// that has a key gets 500.
     pub fn anonymous() -> Self {
         Self(Rule::Anonymous)
     }

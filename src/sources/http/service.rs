@@ -194,13 +194,14 @@ impl<T> HttpService<T> {
     /// ```
     /// # use lambda_idempotency::{Error, http::HttpService};
     /// # fn wrap(service: HttpService<()>) -> Result<(), Error> {
-    /// let service = service.key_at("/id")?;
+    /// let service = service.key_at("/id")?.fingerprint_at("/data")?;
     /// # Ok(()) }
     /// ```
     ///
-    /// If the key is used again with another query or body, the request gets 422. With
-    /// [`Scope::anonymous`], it gets the stored reply instead, because providers often change a field
-    /// such as a count of deliveries. See [`compare_requests`](Self::compare_requests).
+    /// By default, a request that reuses a key with a different query or body gets 422. With
+    /// [`Scope::anonymous`], there is no default: call [`fingerprint_at`](Self::fingerprint_at) or
+    /// [`compare_requests`](Self::compare_requests), or each protected request that has a key gets
+    /// 500.
     ///
     /// # Errors
     ///
@@ -213,13 +214,14 @@ impl<T> HttpService<T> {
 
     /// Computes the key from the request and its decoded body. If your function returns an empty
     /// string, the request has no key. Requests with the same key are compared as with
-    /// [`key_at`](Self::key_at).
+    /// [`key_at`](Self::key_at), so with [`Scope::anonymous`] you must say what to compare.
     ///
     /// ```
     /// # use lambda_idempotency::http::{HttpRequest, HttpService};
     /// # struct Form { message_id: String }
     /// # fn wrap(service: HttpService<Form>) {
     /// let service = service.key_by(|_, form: &Form| Ok(form.message_id.as_str().into()));
+    /// let service = service.compare_requests(true);
     /// # }
     /// ```
     ///
@@ -263,15 +265,16 @@ impl<T> HttpService<T> {
     /// body differ, the later request gets 422 and has no effect. A request with another
     /// [`route`](Self::route) is a separate operation, and is never compared.
     ///
-    /// Requests are compared by default. The default is more lenient for a webhook, which is a service
+    /// Requests are compared by default, except that a webhook has no default. A webhook is a service
     /// with [`Scope::anonymous`] and either [`key_at`](Self::key_at) or [`key_by`](Self::key_by).
-    /// There, a request that differs gets the stored reply, and the crate logs a warning. Pass `true`
-    /// to answer 422 there, too. See `docs/http.md#if-an-event-comes-again-with-another-body`.
+    /// Until you call this method or [`fingerprint_at`](Self::fingerprint_at), it answers each
+    /// protected request that has a key with 500. Pass `true` if the provider's retries are
+    /// identical. See `docs/http.md#if-an-event-comes-again-with-another-body`.
     ///
     /// Pass `false` for a webhook that sends forms and changes them with each retry, because
     /// [`fingerprint_at`](Self::fingerprint_at) can read only JSON. Do this only if the same id
-    /// always means the same event: a request with a different body then continues with the saved
-    /// results of the first request's steps.
+    /// always means the same event: a corrected event then gets the stored reply and is dropped
+    /// silently, or continues with the saved results of the first request's steps.
     ///
     /// ```
     /// # use lambda_idempotency::http::HttpService;
@@ -293,8 +296,9 @@ impl<T> HttpService<T> {
 
     /// Compares only this part of the JSON body when a key is used again. The query and all other
     /// fields may then change between retries, even after a step has run. So name every field that
-    /// a step depends on. A request that lacks this part gets 400. Before you add this call to a
-    /// deployed function, read `docs/changing.md#change-the-fingerprint`.
+    /// a step depends on. A request that lacks this part gets 400, so for a webhook, choose a part
+    /// that every event has, pings too. Before you add this call to a deployed function, read
+    /// `docs/changing.md#change-the-fingerprint`.
     ///
     /// ```
     /// # use lambda_idempotency::{Error, http::HttpService};

@@ -35,7 +35,7 @@ pub fn http(data: &[u8]) {
         .scope(Scope::anonymous());
     let service = match draws.bool() {
         true => service,
-        false => service.key_at("/id").unwrap(),
+        false => service.key_at("/id").unwrap().compare_requests(true),
     };
     let first = block_on(service.process(request.clone()));
     let again = block_on(service.process(request));

@@ -59,7 +59,8 @@ async fn a_key_in_the_body_has_to_be_text_or_a_number() {
         )
         .scope(lambda_idempotency::http::Scope::anonymous())
         .key_at("/id")
-        .unwrap();
+        .unwrap()
+        .compare_requests(true);
     for (body, code) in [
         ("{}", "missing_key"),
         (r#"{"id":null}"#, "missing_key"),

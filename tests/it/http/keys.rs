@@ -15,6 +15,8 @@ async fn a_webhook_has_the_id_of_its_event_as_the_key() {
     let service = service
         .scope(Scope::anonymous())
         .key_at("/event/id")
+        .unwrap()
+        .fingerprint_at("/amount")
         .unwrap();
     let event = |deliveries: u64| {
         let event = json!({
@@ -28,8 +30,6 @@ async fn a_webhook_has_the_id_of_its_event_as_the_key() {
     assert_eq!(lab.balance("a").await, 10);
     let keyless = service.process(request("k")).await;
     assert_eq!(problem(&keyless), (400, "missing_key".to_owned()));
-    let compared = service.compare_requests(true);
-    assert_eq!(compared.process(event(3)).await.status(), 422);
 }
 
 #[tokio::test]

@@ -45,6 +45,7 @@ async fn a_client_is_not_declined_while_its_charge_is_open() {
 async fn another_body_under_a_key_of_the_body_gets_no_results() {
     let lab = lab().await;
     let service = declining(&lab, Scope::anonymous()).key_at("/id").unwrap();
+    let service = service.compare_requests(true);
     for (amount, status) in [(10, 402), (5_000, 422), (10, 402)] {
         let response = service.process(request_for("k", "c", amount)).await;
         assert_eq!(response.status(), status);
@@ -258,7 +259,8 @@ async fn a_refusal_does_not_hide_the_timeout_of_another_step() {
 async fn another_order_of_a_repeated_parameter_gets_no_results() {
     let lab = lab().await;
     let by_header = declining(&lab, Scope::anonymous());
-    for service in [by_header.clone().key_at("/id").unwrap(), by_header] {
+    let by_body = by_header.clone().key_at("/id").unwrap();
+    for service in [by_body.compare_requests(true), by_header] {
         for (query, status) in [("n=1&n=9", 402), ("n=9&n=1", 422), ("n=1&n=9", 402)] {
             assert_eq!(service.process(with_query(query)).await.status(), status);
         }

@@ -4,7 +4,7 @@
 //! single threads would lose lines: `tracing` may decide for good that no one listens to a line if
 //! another test, which does not listen, reaches it first.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::fmt::{Debug, Write as _};
 use std::sync::LazyLock;
 
@@ -14,7 +14,6 @@ use tracing::{Event, Level, Metadata, Subscriber};
 
 thread_local! {
     static KEPT: RefCell<Option<Vec<Line>>> = const { RefCell::new(None) };
-    static OPEN_SPANS: Cell<usize> = const { Cell::new(0) };
 }
 
 /// Installs the subscriber. Every test has to do so before the library logs anything.
@@ -33,7 +32,6 @@ struct Line {
     level: Option<Level>,
     target: Option<&'static str>,
     text: String,
-    is_in_span: bool,
 }
 
 impl Logs {
@@ -56,12 +54,6 @@ impl Logs {
     /// Returns the text of the events with this target, which a user's log filter can name.
     pub fn of_target(&self, target: &str) -> Vec<String> {
         self.lines(|line| (line.target == Some(target)).then(|| line.text.clone()))
-    }
-
-    /// Returns for each line with these words whether it is inside a span, which names its record.
-    #[cfg(feature = "http")]
-    pub fn in_spans(&self, words: &str) -> Vec<bool> {
-        self.lines(|line| line.text.contains(words).then_some(line.is_in_span))
     }
 
     fn lines<T>(&self, of: impl Fn(&Line) -> Option<T>) -> Vec<T> {
@@ -97,7 +89,6 @@ fn keep(event: Option<&Metadata<'static>>, record: impl FnOnce(&mut Fields)) {
                 level: event.map(|event| *event.level()),
                 target: event.map(Metadata::target),
                 text: fields.0,
-                is_in_span: OPEN_SPANS.get() > 0,
             });
         }
     });
@@ -134,11 +125,7 @@ impl Subscriber for Listener {
         keep(Some(event.metadata()), |fields| event.record(fields));
     }
 
-    fn enter(&self, _: &Id) {
-        OPEN_SPANS.set(OPEN_SPANS.get() + 1);
-    }
+    fn enter(&self, _: &Id) {}
 
-    fn exit(&self, _: &Id) {
-        OPEN_SPANS.set(OPEN_SPANS.get() - 1);
-    }
+    fn exit(&self, _: &Id) {}
 }

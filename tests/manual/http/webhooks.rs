@@ -58,7 +58,8 @@ fn webhook(builder: IdempotencyBuilder, clients: Clients) -> Result<HttpService<
         },
         move |request: HttpRequest<Value>| save_event(clients.clone(), request.body),
     );
-    service.scope(Scope::anonymous()).key_at("/id")
+    let service = service.scope(Scope::anonymous()).key_at("/id")?;
+    service.fingerprint_at("/data")
 }
 
 async fn save_by_version(request: HttpRequest<Value>) -> Result<Transaction, HandlerError> {
@@ -115,12 +116,19 @@ async fn an_event_is_recognized_by_its_id_after_30_days() -> Result<(), TestErro
     assert_eq!(service.process(forged).await.status(), 401);
     assert_eq!(service.process(event("active", 1)).await.status(), 204);
     sandbox.advance(30 * DAY);
-    let with_another_body = service.process(event("active", 2)).await;
-    assert!(
-        with_another_body
-            .headers()
-            .contains_key("idempotent-replayed")
-    );
+    let retry = event("active", 1).map(|body| body.replacen('{', r#"{"deliveries":2,"#, 1));
+    let response = service.process(retry).await;
+    assert!(response.headers().contains_key("idempotent-replayed"));
+    let correction = event("active", 2);
+    assert_eq!(service.process(correction).await.status(), 422);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_ping_without_the_compared_part_gets_400() -> Result<(), TestError> {
+    let (_sandbox, _, service) = start().await?;
+    let ping = json!({ "id": "e-1", "type": "ping" });
+    assert_eq!(service.process(signed(&ping)).await.status(), 400);
     Ok(())
 }
 
@@ -137,7 +145,8 @@ async fn a_resend_after_25_hours_or_30_days_counts_once() -> Result<(), TestErro
         .http(add)
         .scope(Scope::anonymous());
     let by_header = service.clone().key_header("webhook-id")?;
-    for (service, id) in [(by_header, "e-1"), (service.key_at("/id")?, "e-2")] {
+    let by_body = service.key_at("/id")?.compare_requests(true);
+    for (service, id) in [(by_header, "e-1"), (by_body, "e-2")] {
         let account = json!({ "id": "a", "balance": 0 });
         sandbox.seed("accounts", [account]).await?;
         for pause in [25 * HOUR, 29 * DAY, HOUR] {
@@ -201,6 +210,7 @@ async fn the_guard_needs_a_counter_and_not_a_time() -> Result<(), TestError> {
         let (sandbox, ..) = start().await?;
         let service = sandbox.idempotency().build()?.http(save_by_version);
         let service = service.scope(Scope::anonymous()).key_at("/id")?;
+        let service = service.fingerprint_at("/data")?;
         for (sent, version) in events {
             assert_eq!(service.process(event(sent, version)).await.status(), 204);
         }
@@ -254,8 +264,9 @@ async fn an_amount_in_two_events_needs_a_key_from_the_type_and_the_object() -> R
                 })
             }),
         };
+        let service = service.fingerprint_at("/type")?;
         for (id, kind, object, amount) in events {
-            let data = json!({ "object": { "id": object, "amount": amount } });
+            let data = json!({ "object": { "id": object, "amount": amount, "last_event": id } });
             let event = signed(&json!({ "id": id, "type": kind, "data": data }));
             assert_eq!(service.process(event).await.status(), 204);
         }
