@@ -6,7 +6,9 @@ use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
 use http::StatusCode;
 use lambda_idempotency::http::{HttpRequest, HttpService, Reply, Scope};
-use lambda_idempotency::{Error, HandlerError, IdempotencyBuilder, Snapshot, Transaction, Update};
+use lambda_idempotency::{
+    Error, HandlerError, IdempotencyBuilder, MissingKey, Snapshot, Transaction, Update,
+};
 use lambda_idempotency_testing::{Sandbox, TestError};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -40,6 +42,10 @@ async fn save_event(clients: Clients, event: Value) -> Result<Transaction, Handl
         return Ok(Transaction::new());
     }
     let id = event["data"]["object"]["id"].as_str().ok_or("no id")?;
+    save_current_state(clients, id).await
+}
+
+async fn save_current_state(clients: Clients, id: &str) -> Result<Transaction, HandlerError> {
     let get = clients.dynamodb.get_item().table_name("subscriptions");
     let get = get.key("id", AttributeValue::S(id.to_owned()));
     let (subscription, snapshot) = Snapshot::<Subscription>::read(get).await?;
@@ -197,6 +203,42 @@ async fn of_two_simultaneous_events_one_gets_500_and_its_retry_is_right() -> Res
     assert_eq!(tokio::join!(post("incomplete"), overtake).0, 500);
     assert_eq!(post("incomplete").await, 204);
     assert_eq!(status(&sandbox).await?, "active");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_webhook_that_names_only_its_object_runs_without_a_key() -> Result<(), TestError> {
+    for (has_key, expected) in [(false, "paid"), (true, "open")] {
+        let (sandbox, provider, _) = start().await?;
+        let clients = Clients {
+            dynamodb: sandbox.client(),
+            provider: Arc::clone(&provider),
+        };
+        let service = sandbox.idempotency().build()?.http_with(
+            |request| {
+                let form = std::str::from_utf8(request.body())?;
+                Ok(form.strip_prefix("id=").ok_or("no id")?.to_owned())
+            },
+            move |request: HttpRequest<String>| {
+                let clients = clients.clone();
+                async move { save_current_state(clients, &request.body).await }
+            },
+        );
+        let service = service.scope(Scope::anonymous());
+        let service = if has_key {
+            service
+                .key_by(|_, id| Ok(id.as_str().into()))
+                .compare_requests(true)
+        } else {
+            service.missing_key(MissingKey::RunUnprotected)
+        };
+        for current in ["open", "paid", "paid"] {
+            provider.set(current);
+            let request = http::Request::post("/events").body("id=s-1")?;
+            assert_eq!(service.process(request).await.status(), 204);
+        }
+        assert_eq!(status(&sandbox).await?, expected);
+    }
     Ok(())
 }
 
