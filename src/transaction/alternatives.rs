@@ -26,13 +26,15 @@ impl<R> Transaction<R> {
     /// commits the first one whose conditions hold. It does so whichever condition of this
     /// transaction has failed.
     ///
-    /// The alternative can put an item in place of an update. Suppose that only one write of this
-    /// transaction has a condition, and that the alternative puts that item without a condition. If
-    /// another writer makes the condition true in between, the crate does not overwrite the item, but
-    /// commits this transaction once more.
+    /// An alternative can write the item whose condition has failed, for example to create or reset
+    /// it. If that put, update or delete has no condition, it is committed only while each condition
+    /// that has failed on its item is still false. If another writer makes one true in between, the
+    /// crate starts again with this transaction, without running the handler. After ten such restarts,
+    /// the message fails with the reason `condition`.
     ///
-    /// **If several writes have a condition, do not let an alternative overwrite an item:** see
-    /// `docs/effects.md#create-an-item-if-it-is-missing`.
+    /// **This does not protect a write that has its own condition, or two puts without
+    /// [`key_attributes`](crate::IdempotencyBuilder::key_attributes).** For those, read the item first:
+    /// see `docs/effects.md#create-an-item-if-it-is-missing`.
     ///
     /// No `or_else` is committed if a version guard fails. Use [`if_stale`](Self::if_stale) for
     /// that case. Nor is one committed if an optimistic lock fails, such as that of a
@@ -70,7 +72,8 @@ impl<R> Transaction<R> {
     /// Call this method only once, on the outermost transaction, and after any `or_else`.
     ///
     /// `instead` may have its own conditions and alternatives. If a version guard fails in
-    /// `instead`, too, an outdated message ends as `stale` and nothing is written.
+    /// `instead`, too, an outdated message ends as `stale` and nothing is written. Conditions that have
+    /// failed before the guard do not restrict the writes of `instead`.
     pub fn if_stale(mut self, mut instead: Transaction<R>) -> Self {
         self.check_if_stale_is_last(&instead);
         let mut next = Some(&mut instead);

@@ -11,7 +11,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::item::Item;
-use super::write::Write;
+use super::write::{Write, table_name};
 use crate::json;
 
 /// The names of each table's key attributes, by the name of the table.
@@ -91,14 +91,25 @@ pub(crate) fn touched<'a>(
         .collect()
 }
 
-/// Returns whether `put` is a put of the item that `other` touches.
-pub(super) fn is_same_item(other: &Write, put: &Write, known: &KeyAttributes) -> bool {
-    let id_of = |write| {
-        let item = Write::item(write).or(write.key())?;
-        let names = key_attributes(other.table(), std::slice::from_ref(other), known);
-        item_id(write.table(), names, item).filter(|id| !id.key.is_empty())
+/// Returns whether two writes touch the same item. The names of the key come from either write, or
+/// else from `known`. Without them, the answer is `false`.
+pub(super) fn is_same_item(first: &Write, second: &Write, known: &KeyAttributes) -> bool {
+    let table = table_name(first.table());
+    if table != table_name(second.table()) {
+        return false;
+    }
+    let names: Vec<&String> = match first.key().or(second.key()) {
+        Some(key) => key.keys().collect(),
+        None => {
+            let declared = known.get(first.table()).or(known.get(second.table()));
+            declared.into_iter().flatten().collect()
+        }
     };
-    put.item().is_some() && id_of(put).is_some_and(|id| id_of(other) == Some(id))
+    let [first_id, second_id] = [first, second].map(|write| {
+        let names = names.iter().map(|name| name.as_str());
+        item_id(table, names, write.key().or(write.item())?)
+    });
+    !names.is_empty() && first_id.is_some() && first_id == second_id
 }
 
 /// Returns the names of a table's key attributes. They come from the first write that states a key

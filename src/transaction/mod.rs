@@ -56,7 +56,7 @@ use crate::json;
 use crate::runtime::panic;
 
 /// The most alternatives that a transaction may have. Each is sent as a DynamoDB transaction of its
-/// own, and its position in the chain is part of its `ClientRequestToken`.
+/// own, and the `ClientRequestToken` has room to number only so many.
 const MAX_ALTERNATIVES: usize = 99;
 
 /// The DynamoDB writes that a handler returns, and optionally a result to store.
@@ -430,9 +430,7 @@ impl<R: Serialize> Transaction<R> {
     /// an alternative is therefore found before the first commit is tried.
     pub(crate) fn prepare(self, keys: &KeyAttributes) -> Result<Prepared, TransactionError> {
         self.check_knowing(keys)?;
-        let mut prepared = self.serialize(0)?;
-        prepared.protect_alternatives(keys);
-        Ok(prepared)
+        self.serialize(0)
     }
 
     /// Converts this transaction and its alternatives into `Prepared`, with each result as JSON.
@@ -496,6 +494,7 @@ impl<R> fmt::Debug for Transaction<R> {
 
 /// A transaction or alternative that is ready to commit: it has passed all checks, and its result
 /// is serialized. Each such candidate for the commit is called a *write set*.
+#[derive(Clone)]
 pub(crate) struct Prepared {
     /// The result as JSON, if one is to be stored in the record.
     pub(crate) data: Option<String>,

@@ -1,83 +1,96 @@
-//! Makes "update the item, or else put it" count every message.
+//! Lets an alternative write an item only while the conditions that failed on it are still false.
 //!
-//! An alternative is a later request. Suppose that ten messages find an item missing, and that each
-//! then puts it with a count of 1. All ten would complete, and the count would be 1. So such a put
-//! gets the opposite of the update's condition. If that fails, the engine commits the handler's first
-//! transaction once more, and the update now finds the item (G6).
+//! An alternative is a later request. Suppose that ten messages find a counter outdated, and that each
+//! then resets it to 1. All ten would complete, and the count would be 1. So the reset gets the
+//! opposite of the failed condition. If that fails, the engine starts the chain again, and the
+//! increment now finds the counter current (G6).
 
 use std::collections::HashMap;
 
 use super::Prepared;
-use super::expression::{Language, Lexer, parse_condition};
+use super::expression::{Language, Lexer, TokenKind, parse_condition};
+use super::item::Item;
 use super::item_id::{KeyAttributes, is_same_item};
-use super::write::{Expressions, Mark, Write};
+use super::write::{Expressions, Write};
 
 impl Prepared {
-    /// If only one write of this transaction has a condition, gives the opposite condition to each
-    /// unconditional put of that item among the alternatives.
-    pub(super) fn protect_alternatives(&mut self, keys: &KeyAttributes) -> Option<()> {
-        let mut next = Some(self.alternative.as_deref_mut()?);
-        let mut conditional = self.writes.iter().filter(|write| write.has_condition());
-        let (Some(update), None) = (conditional.next(), conditional.next()) else {
-            return None;
-        };
-        if update.is_version_guard() || update.reruns() {
-            return None;
+    /// Gives each write without a condition the opposite of every condition in `failed` that is on
+    /// its item.
+    pub(crate) fn add_opposite_conditions(&mut self, failed: &[Write], keys: &KeyAttributes) {
+        if failed.is_empty() {
+            return;
         }
-        let condition = update.expressions().condition?;
-        // DynamoDB refuses a second pair of parentheses.
-        let opposite = match parse_condition(condition).ok()?.is_parenthesized {
-            true => format!("NOT {condition}"),
-            false => format!("NOT ({condition})"),
-        };
-        while let Some(alternative) = next {
-            for write in &mut alternative.writes {
-                if write.item().is_some()
-                    && !write.has_condition()
-                    && is_same_item(update, write, keys)
-                {
-                    *write = with_condition(write, &opposite, update.expressions());
-                }
+        for write in &mut self.writes {
+            if write.has_condition() {
+                continue;
             }
-            next = alternative.alternative.as_deref_mut();
+            let on_item: Vec<&Write> = failed
+                .iter()
+                .filter(|failed| is_same_item(failed, write, keys))
+                .collect();
+            if on_item.is_empty() {
+                continue;
+            }
+            let own = write.expressions();
+            let mut names = own.names.cloned().unwrap_or_default();
+            let mut values = own.values.cloned().unwrap_or_default();
+            let opposites: Vec<String> = on_item
+                .iter()
+                .filter_map(|failed| negate(failed.expressions(), &mut names, &mut values))
+                .collect();
+            write.set_opposite_condition(opposites.join(" AND "), names, values);
         }
-        Some(())
-    }
-
-    /// Returns a copy of this transaction without its alternatives, if a put in one of them has the
-    /// opposite condition.
-    pub(crate) fn to_repeat_after_opposite(&self) -> Option<Self> {
-        let mut of_alternatives = self.chain().skip(1).flat_map(|one| &one.writes);
-        of_alternatives
-            .any(Write::has_opposite_condition)
-            .then(|| Self {
-                data: self.data.clone(),
-                writes: self.writes.clone(),
-                row: self.row.clone(),
-                ..Self::nothing()
-            })
     }
 }
 
-/// Returns `put` with this condition, whose placeholders are among those of `original`.
-fn with_condition(put: &Write, condition: &str, original: Expressions<'_>) -> Write {
-    let mut action = put.action().clone();
-    if let Some(put) = &mut action.put {
-        put.condition_expression = Some(condition.to_owned());
-        put.expression_attribute_names = used_in(condition, original.names);
-        put.expression_attribute_values = used_in(condition, original.values);
+/// Returns the opposite of the condition of `failed`, and adds its placeholders to `names` and
+/// `values`. It adds no others, because DynamoDB refuses an unused placeholder.
+fn negate(
+    failed: Expressions<'_>,
+    names: &mut HashMap<String, String>,
+    values: &mut Item,
+) -> Option<String> {
+    let condition = failed.condition?;
+    let mut copy = String::new();
+    let mut copied_to = 0;
+    for token in Lexer::new(condition, Language::Condition) {
+        let placeholder = match token.kind {
+            TokenKind::NamePlaceholder => copy_placeholder(token.text, failed.names, names),
+            TokenKind::ValuePlaceholder => copy_placeholder(token.text, failed.values, values),
+            _ => continue,
+        };
+        copy.push_str(condition.get(copied_to..token.start)?);
+        copy.push_str(&placeholder);
+        copied_to = token.end();
     }
-    Write::unchecked(action).marked(Mark::Opposite)
+    copy.push_str(condition.get(copied_to..)?);
+    // DynamoDB refuses a second pair of parentheses.
+    if parse_condition(condition).is_ok_and(|parsed| parsed.is_parenthesized) {
+        Some(format!("NOT {copy}"))
+    } else {
+        Some(format!("NOT ({copy})"))
+    }
 }
 
-/// Returns the placeholders that a condition uses. DynamoDB refuses an unused one, and an empty map.
-fn used_in<V: Clone>(
-    condition: &str,
-    placeholders: Option<&HashMap<String, V>>,
-) -> Option<HashMap<String, V>> {
-    let used: HashMap<_, _> = Lexer::new(condition, Language::Condition)
-        .filter_map(|token| placeholders?.get_key_value(token.text))
-        .map(|(placeholder, value)| (placeholder.clone(), value.clone()))
-        .collect();
-    (!used.is_empty()).then_some(used)
+/// Copies a placeholder from `source` to `target`, and returns its name there. The name changes only
+/// if `target` already uses it with a different meaning.
+fn copy_placeholder<V: Clone + PartialEq>(
+    placeholder: &str,
+    source: Option<&HashMap<String, V>>,
+    target: &mut HashMap<String, V>,
+) -> String {
+    let mut name = placeholder.to_owned();
+    let Some(meaning) = source.and_then(|source| source.get(placeholder)) else {
+        return name;
+    };
+    let mut number = 0_usize;
+    while target.get(&name).is_some_and(|other| other != meaning) {
+        // Only the `#` or `:` stays, because a suffix could make the name too long for DynamoDB.
+        name.truncate(1);
+        name.push_str("failed");
+        name.push_str(&number.to_string());
+        number += 1;
+    }
+    target.insert(name.clone(), meaning.clone());
+    name
 }

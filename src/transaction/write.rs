@@ -80,7 +80,8 @@ pub(super) enum Mark {
     PutIfNewer,
     /// The message has lost a race, so its handler runs again.
     Rerun,
-    /// The crate has given this put of an alternative the opposite of the first transaction's condition.
+    /// The crate has given this write of an alternative the opposite of conditions that have failed,
+    /// so the chain starts again (G6).
     Opposite,
 }
 
@@ -294,6 +295,35 @@ impl Write {
         self
     }
 
+    /// Gives a write that has no condition the opposite of conditions that have failed. `names` and
+    /// `values` replace its placeholders.
+    pub(super) fn set_opposite_condition(
+        &mut self,
+        condition: String,
+        names: HashMap<String, String>,
+        values: Item,
+    ) {
+        // DynamoDB refuses an empty map.
+        let names = (!names.is_empty()).then_some(names);
+        let values = (!values.is_empty()).then_some(values);
+        if let Some(put) = &mut self.action.put {
+            put.condition_expression = Some(condition);
+            put.expression_attribute_names = names;
+            put.expression_attribute_values = values;
+        } else if let Some(update) = &mut self.action.update {
+            update.condition_expression = Some(condition);
+            update.expression_attribute_names = names;
+            update.expression_attribute_values = values;
+        } else if let Some(delete) = &mut self.action.delete {
+            delete.condition_expression = Some(condition);
+            delete.expression_attribute_names = names;
+            delete.expression_attribute_values = values;
+        }
+        self.mark = Some(Mark::Opposite);
+        // A sum of increments would lose the condition.
+        self.increments = None;
+    }
+
     pub(super) fn fail(&mut self, error: &str) {
         self.error.get_or_insert_with(|| error.to_owned());
     }
@@ -348,7 +378,7 @@ impl Write {
         self.mark == Some(Mark::PutIfNewer)
     }
 
-    /// Returns whether the crate has given this put the opposite of the first transaction's condition.
+    /// Returns whether the crate has given this write the opposite of conditions that have failed.
     pub(crate) fn has_opposite_condition(&self) -> bool {
         self.mark == Some(Mark::Opposite)
     }

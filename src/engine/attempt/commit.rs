@@ -81,7 +81,8 @@ impl Driver<'_> {
     /// rejects a token that is reused with other writes.
     fn next_request(&mut self, write_set: WriteSet, now: SystemTime) -> Arc<CommitRequest> {
         self.findings.cause.clear();
-        let (prepared, number) = self.commit.write_sets.take(write_set);
+        let keys = &self.engine.key_attributes;
+        let (prepared, number) = self.commit.write_sets.take(write_set, keys);
         if !prepared.leaves_work_undone {
             self.log_unaccounted_calls();
         }
@@ -108,7 +109,9 @@ impl Driver<'_> {
                 // There is only one write set, so the token needs no number. The test kit relies on
                 // this to recognize the request.
                 Mode::ByVersion => token.to_owned(),
-                _ => format!("{token}-{number}"),
+                // DynamoDB allows 36 characters, which leaves three for the number. With restarts, it
+                // can exceed 999.
+                _ => format!("{token}-{number:x}"),
             },
             is_plain_write: mode == Mode::ByVersion && prepared.writes.len() == 1,
             writes: prepared.writes,
@@ -215,6 +218,7 @@ impl Driver<'_> {
         let writes = || failed.iter().filter_map(|at| request.writes.get(*at));
         let has_if_stale = self.commit.write_sets.has_if_stale();
         let doubt = doubts::deciding(&request.writes, failed, doubts, has_if_stale);
+        let mut is_out_of_restarts = false;
         let decides = if doubt.is_some() {
             FailedCondition::InDoubt
         } else if writes().any(Write::is_version_guard) {
@@ -228,9 +232,15 @@ impl Driver<'_> {
             self.findings.lost_race = Some(Box::new(lost));
             FailedCondition::WithoutAlternative
         } else if writes().any(Write::has_opposite_condition) {
-            self.commit.write_sets.repeat_first();
-            FailedCondition::WithAlternative
+            if self.commit.write_sets.restart() {
+                FailedCondition::WithAlternative
+            } else {
+                is_out_of_restarts = true;
+                FailedCondition::WithoutAlternative
+            }
         } else if self.commit.write_sets.has_alternative() {
+            // G6. The cases above keep version guards and optimistic locks from being remembered.
+            self.commit.write_sets.remember_failed(request, writes());
             FailedCondition::WithAlternative
         } else {
             FailedCondition::WithoutAlternative
@@ -245,6 +255,9 @@ impl Driver<'_> {
                     doubts::error(doubt, at, &request.writes, may_add_or_else)
                 }
                 (None, Some(lost)) => lost.error(),
+                (None, None) if is_out_of_restarts => {
+                    errors::item_keeps_changing(failed, &request.writes)
+                }
                 (None, None) => {
                     let write_set = self.commit.write_sets.current();
                     errors::condition_failed(failed, &request.writes, write_set)

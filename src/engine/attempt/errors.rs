@@ -5,6 +5,7 @@
 
 use std::error::Error as StdError;
 
+use super::write_sets::MAX_RESTARTS;
 use crate::engine::CommittedWrites;
 use crate::error::{Error, ErrorKind, ObstacleKind};
 use crate::protocol::fingerprint::{ENDS_COMPARISON, Fingerprint};
@@ -191,6 +192,20 @@ pub(crate) fn condition_failed(failed: &[usize], writes: &[Write], of: Committed
         "{what}; nothing was written. If that is an ordinary case, say with `or_else` what to write \
          instead. If the condition is an optimistic lock, mark it with `rerun_if_condition_fails`. \
          More: docs/outcomes.md#condition"
+    );
+    Error::new(ErrorKind::Condition, what)
+}
+
+/// Returns the error for an alternative whose opposite conditions still fail after the last restart (G6).
+pub(super) fn item_keeps_changing(failed: &[usize], writes: &[Write]) -> Error {
+    let mut changed = failed.to_vec();
+    changed.retain(|at| writes.get(*at).is_some_and(Write::has_opposite_condition));
+    let named = names_of(&changed, writes);
+    let what = format!(
+        "other writers keep changing the item of {named} in an alternative, so nothing was written. \
+         The condition that had failed on that item was true again before the alternative could be \
+         committed, even after {MAX_RESTARTS} restarts. Read the item with a `Snapshot`, and decide in \
+         the handler. More: docs/effects.md#create-an-item-if-it-is-missing"
     );
     Error::new(ErrorKind::Condition, what)
 }

@@ -1,9 +1,10 @@
 //! The write sets that one attempt tries to commit.
 //!
 //! A write set is the handler's transaction or one of its alternatives (`or_else`, `if_stale`).
-//! They form a chain, and each failed condition moves on along the chain. A request whose reply was
-//! lost can still be applied later, so the results of earlier write sets are kept to tell which one
-//! was committed.
+//! They form a chain, and each failed condition moves on along the chain. If a failed condition has
+//! become true before an alternative writes its item, the chain starts again (G6). A request whose
+//! reply was lost can still be applied later, so the results of earlier write sets are kept to tell
+//! which one was committed.
 
 use std::sync::Arc;
 
@@ -11,20 +12,30 @@ use crate::engine::{CommittedWrites, Success};
 use crate::json;
 use crate::protocol::machine::WriteSet;
 use crate::store::CommitRequest;
-use crate::transaction::Prepared;
+use crate::transaction::item_id::KeyAttributes;
 use crate::transaction::row::Row;
+use crate::transaction::{Prepared, Write};
+
+/// How often one attempt may start its chain again (G6).
+pub(super) const MAX_RESTARTS: u8 = 10;
 
 /// The write set that is tried now, those that were refused, and the alternatives that are left.
 #[derive(Default)]
 pub(super) struct WriteSets {
     /// The next write set to try, with its own alternatives.
     next: Option<Prepared>,
-    /// The handler's transaction, if a put in an alternative has the opposite of its condition.
-    first_again: Option<Box<Prepared>>,
+    /// The chain as the handler gave it, once a condition has failed. In `if_stale`, it begins with
+    /// that transaction.
+    whole_chain: Option<Box<Prepared>>,
+    /// The writes whose conditions have failed since the chain started.
+    failed_writes: Vec<Write>,
+    restarts: u8,
     request: Option<Arc<CommitRequest>>,
     /// The handler's result for `request`, if the attempt has no record to store it in.
     unrecorded: Option<String>,
     current: CommittedWrites,
+    /// [`Prepared::leaves_work_undone`] of the current write set.
+    leaves_work_undone: bool,
     /// Whether a version guard has failed, and the attempt has moved on to the transaction of
     /// `if_stale`.
     is_in_if_stale: bool,
@@ -43,14 +54,48 @@ pub(super) struct WriteSets {
 
 impl WriteSets {
     pub(super) fn begin(&mut self, prepared: Prepared) {
-        self.first_again = prepared.to_repeat_after_opposite().map(Box::new);
         self.next = Some(prepared);
     }
 
-    /// Makes the handler's transaction the next and last write set, after another writer has made
-    /// its condition true before an alternative could put the item.
-    pub(super) fn repeat_first(&mut self) {
-        self.next = self.first_again.take().map(|first| *first);
+    /// Remembers the writes of `request` whose conditions have failed, for the `or_else` that follows.
+    pub(super) fn remember_failed<'w>(
+        &mut self,
+        request: &CommitRequest,
+        failed: impl Iterator<Item = &'w Write>,
+    ) {
+        self.failed_writes.extend(failed.cloned());
+        if self.whole_chain.is_some() {
+            return;
+        }
+        // Most commits succeed, so `take` keeps no copy. The first write set is put together again here.
+        self.whole_chain = Some(Box::new(Prepared {
+            data: match &request.completion {
+                Some(completion) => completion.data.clone(),
+                None => self.unrecorded.clone(),
+            },
+            writes: request.writes.clone(),
+            messages: Vec::new(),
+            row: self.row.clone(),
+            alternative: self.next.clone().map(Box::new),
+            position: match self.current {
+                CommittedWrites::Alternative(position) => position,
+                _ => 0,
+            },
+            is_if_stale: self.is_in_if_stale,
+            leaves_work_undone: self.leaves_work_undone,
+        }));
+    }
+
+    /// Starts the chain again, after another writer has made a failed condition true. Returns `false`
+    /// if no restart is left.
+    pub(super) fn restart(&mut self) -> bool {
+        if self.restarts == MAX_RESTARTS {
+            return false;
+        }
+        self.restarts += 1;
+        self.failed_writes.clear();
+        self.next = self.whole_chain.take().map(|chain| *chain);
+        true
     }
 
     /// Returns whether one of the write sets that are left has outgoing messages.
@@ -82,6 +127,8 @@ impl WriteSets {
         if self.is_in_if_stale {
             return false;
         }
+        self.whole_chain = None;
+        self.failed_writes.clear();
         while let Some(or_else) = self.next.take_if(|next| !next.is_if_stale) {
             self.next = or_else.alternative.map(|next| *next);
         }
@@ -109,7 +156,7 @@ impl WriteSets {
 
     /// Moves on to the next write set, and returns it with the number for its client token. The
     /// rest of the chain stays here.
-    pub(super) fn take(&mut self, write_set: WriteSet) -> (Prepared, u32) {
+    pub(super) fn take(&mut self, write_set: WriteSet, keys: &KeyAttributes) -> (Prepared, u32) {
         let refused = self.current;
         let mut prepared = match write_set {
             WriteSet::Nothing => None,
@@ -117,7 +164,9 @@ impl WriteSets {
         }
         .unwrap_or_else(Prepared::nothing);
         self.next = prepared.alternative.take().map(|next| *next);
+        prepared.add_opposite_conditions(&self.failed_writes, keys);
         self.row = prepared.row.take();
+        self.leaves_work_undone = prepared.leaves_work_undone;
         self.current = match write_set {
             WriteSet::Nothing => CommittedWrites::Nothing,
             WriteSet::Alternative if prepared.position == 0 => CommittedWrites::First,

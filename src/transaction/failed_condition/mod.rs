@@ -58,6 +58,10 @@ impl Write {
     /// Returns why the failure of this write's condition can't be trusted, given the `stored` item
     /// that DynamoDB has returned. If an expression can't be parsed, DynamoDB's answer counts.
     pub(crate) fn doubt(&self, stored: Option<&Item>) -> Option<Doubt> {
+        // The chain starts again, and the handler's own condition is judged then (G6).
+        if self.has_opposite_condition() {
+            return None;
+        }
         let expressions = self.expressions();
         let condition = parse_condition(expressions.condition?).ok()?;
         let actions = expressions.update.map(parse_update).transpose().ok()?;
