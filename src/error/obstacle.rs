@@ -37,7 +37,10 @@ pub(crate) enum ObstacleKind {
 pub(crate) enum Progress {
     /// Its attempt holds the key until this time, and has begun no step. If that attempt fails, the
     /// key is free for any payload.
-    Claimed { until: Option<SystemTime> },
+    Claimed {
+        #[cfg_attr(not(any(feature = "event", feature = "streams")), allow(dead_code))]
+        until: Option<SystemTime>,
+    },
     /// It has begun a step, and is not completed.
     HasSteps,
     /// It is completed or parked.

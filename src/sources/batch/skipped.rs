@@ -17,6 +17,8 @@ use crate::transaction::Prepared;
 /// A short retention is chosen for the sender's retries, and would leave an operator no time.
 const MIN_RETENTION: Retention = Retention::days(60);
 
+const RUNBOOK: &str = "docs/operating.md#a-stream-record-was-skipped";
+
 /// What is saved of a skipped record.
 pub(crate) struct SkippedContent {
     pub(crate) json: String,
@@ -46,14 +48,13 @@ impl Circumstances<'_> {
             ended.totals.requests += saved.totals.requests;
             if let Err(error) = saved.result {
                 ended.result = Err(error.with_note(&format!(
-                    "while saving the record{position}, which would be skipped for this reason: {cause}"
+                    "while saving the record{position} in order to skip it. If it is too large, turn on \
+                     parking for a stream: see {RUNBOOK}. It would be skipped for this reason: {cause}"
                 )));
                 return self.report(ended);
             }
-            advice = format!(
-                "It is saved: pass {id:?} to `lambda-idempotency show`. \
-                 More: docs/operating.md#a-stream-record-was-skipped"
-            );
+            advice =
+                format!("It is saved: pass {id:?} to `lambda-idempotency show`. More: {RUNBOOK}");
         }
         let reason = if cause.is_payload_mismatch() {
             Reason::PayloadMismatch

@@ -184,7 +184,12 @@ async fn a_record_that_is_too_large_to_save_blocks_its_shard_until_parking_is_on
         [Outcome::Completed, Outcome::Failed, Outcome::Unprocessed]
     );
     let text = logs.text();
-    for part in ["while saving the record", "size", "fingerprint_except"] {
+    for part in [
+        "while saving the record",
+        "size",
+        "turn on parking",
+        "fingerprint_except",
+    ] {
         assert!(text.contains(part), "{part}: {text}");
     }
     assert!(saved(&lab).await.is_empty());
