@@ -341,7 +341,7 @@ async fn a_crash_or_a_lost_reply_after_a_restart_counts_once() {
 }
 
 #[tokio::test]
-async fn visits_count_beside_a_writer_that_repeats_its_update_only_once() {
+async fn visits_count_next_to_a_writer_that_repeats_its_update_only_once() {
     for (mode, lab) in sandboxes().await {
         seed_period(&lab, "Monday", 500).await;
         // These are the writes of an earlier version of the crate for `visit_with_put`.
