@@ -32,15 +32,6 @@ pub(crate) struct Prefetched {
     pub(crate) refused: Option<StoreError>,
 }
 
-impl Success {
-    pub(crate) fn duplicate_of(record: Record) -> Self {
-        Self::Duplicate {
-            data: record.data,
-            expiration: record.expiration,
-        }
-    }
-}
-
 impl Engine {
     /// Reads the records of a batch, 100 with each request.
     ///
@@ -97,10 +88,7 @@ impl Engine {
         deadlines: Deadlines,
     ) -> Result<Option<Success>, crate::error::Error> {
         let record = self.read_with_retries(id, deadlines).await?;
-        let now = Moment::at(self.clock.now());
-        let done = record.filter(|record| record.is_completed() && !record.is_free(now));
-        let done = done.filter(|record| !record.contradicts(fingerprint));
-        Ok(done.map(Success::duplicate_of))
+        Ok(record.and_then(|record| self.duplicate(record, fingerprint)))
     }
 
     /// Returns the result for a duplicate if the cache knows this record as completed, for a

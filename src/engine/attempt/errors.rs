@@ -92,7 +92,8 @@ pub(crate) fn advise_caller_of_run(error: &mut Error) {
     if error.other_payload().is_some() {
         error.reword(used_before(
             "give `run` the payload with which the key was first used, and leave that field out of \
-             the payloads of new keys; otherwise fix the code that reuses the key",
+             the payloads of new keys. If a deployment has changed the payload's type, make the new type \
+             serialize to the old JSON. Otherwise fix the code that reuses the key",
         ));
     }
 }

@@ -36,7 +36,8 @@ type Route = dyn Fn(&Parts) -> String + Send + Sync;
 
 /// A decoded request whose key is ready to be claimed, or that runs unprotected.
 pub(super) struct ReadyRequest<T> {
-    pub(super) body: T,
+    /// The error is that of a body that does not decode, but whose request may be completed.
+    pub(super) body: Result<T, Error>,
     pub(super) parts: Parts,
     pub(super) subject: KeyOrUnprotected,
     pub(super) binding: RequestBinding,
@@ -57,6 +58,14 @@ impl From<Error> for Refused {
     }
 }
 
+/// Turns a request into the handler's body.
+pub(super) struct Decoder<T> {
+    pub(super) decode: Arc<Decode<T>>,
+    /// Whether the decoder is the user's own. It may check a signature, so a request that it rejects
+    /// must never get a stored reply.
+    pub(super) is_custom: bool,
+}
+
 /// Where a request's idempotency key comes from.
 pub(super) enum KeyLocation<T> {
     Header(HeaderName),
@@ -66,7 +75,7 @@ pub(super) enum KeyLocation<T> {
 
 /// The settings that turn an HTTP request into a message with a key.
 pub(super) struct HttpAdapter<T> {
-    decode: Arc<Decode<T>>,
+    decoder: Decoder<T>,
     scope: Scope,
     pub(super) key: KeyLocation<T>,
     pub(super) missing_key: MissingKey,
@@ -80,9 +89,9 @@ pub(super) struct HttpAdapter<T> {
 }
 
 impl<T> HttpAdapter<T> {
-    pub(super) fn new(decode: Arc<Decode<T>>, scope: Scope) -> Self {
+    pub(super) fn new(decoder: Decoder<T>, scope: Scope) -> Self {
         Self {
-            decode,
+            decoder,
             scope,
             key: KeyLocation::Header(KEY_HEADER),
             missing_key: MissingKey::default(),
@@ -100,11 +109,14 @@ impl<T> HttpAdapter<T> {
         request: Request<Bytes>,
         shared: &Shared,
     ) -> Result<ReadyRequest<T>, Refused> {
-        let body = (self.decode)(&request)?;
+        let body = match (self.decoder.decode)(&request) {
+            Ok(body) => body,
+            Err(error) => return self.prepare_undecodable(request, error, shared),
+        };
         let (parts, bytes) = request.into_parts();
         let mut binding = RequestBinding::default();
         let subject = if self.protects(&parts) {
-            self.subject(&parts, &body, &bytes, shared, &mut binding)?
+            self.subject(&parts, Some(&body), &bytes, shared, &mut binding)?
         } else {
             // I10. A `run` in the handler still needs an owner.
             let scope = self.scope.of(&parts, &mut RequestBinding::default());
@@ -112,11 +124,35 @@ impl<T> HttpAdapter<T> {
             KeyOrUnprotected::Unprotected(Reason::Method)
         };
         Ok(ReadyRequest {
-            body,
+            body: Ok(body),
             parts,
             subject,
             binding,
         })
+    }
+
+    /// Finds the key of a request whose body does not decode, or else fails with the decoder's `error`.
+    /// An earlier deployment with a different type may have completed that request.
+    fn prepare_undecodable(
+        &self,
+        request: Request<Bytes>,
+        error: Error,
+        shared: &Shared,
+    ) -> Result<ReadyRequest<T>, Refused> {
+        let (parts, bytes) = request.into_parts();
+        let mut binding = RequestBinding::default();
+        if !self.decoder.is_custom
+            && self.protects(&parts)
+            && let Ok(subject) = self.subject(&parts, None, &bytes, shared, &mut binding)
+        {
+            return Ok(ReadyRequest {
+                body: Err(error),
+                parts,
+                subject,
+                binding,
+            });
+        }
+        Err(error.into())
     }
 
     fn protects(&self, parts: &Parts) -> bool {
@@ -137,7 +173,7 @@ impl<T> HttpAdapter<T> {
     fn subject(
         &self,
         parts: &Parts,
-        body: &T,
+        body: Option<&T>,
         bytes: &Bytes,
         shared: &Shared,
         binding: &mut RequestBinding,
@@ -218,11 +254,15 @@ impl<T> HttpAdapter<T> {
 }
 
 impl<T> KeyLocation<T> {
-    fn of(&self, parts: &Parts, body: &T, bytes: &Bytes) -> Result<RecordKey, Error> {
-        match self {
-            Self::Header(name) => key_header::key_in(&parts.headers, name).map(RecordKey::Own),
-            Self::Body(pointer) => key_in_body(bytes, pointer).map(RecordKey::Own),
-            Self::Function(function) => match function(parts, body)?.for_request() {
+    fn of(&self, parts: &Parts, body: Option<&T>, bytes: &Bytes) -> Result<RecordKey, Error> {
+        match (self, body) {
+            (Self::Header(name), _) => key_header::key_in(&parts.headers, name).map(RecordKey::Own),
+            (Self::Body(pointer), _) => key_in_body(bytes, pointer).map(RecordKey::Own),
+            (Self::Function(_), None) => Err(Error::new(
+                ErrorKind::Decode,
+                "the key function needs a body that decodes",
+            )),
+            (Self::Function(function), Some(body)) => match function(parts, body)?.for_request() {
                 Some(RecordKey::Own(key)) => {
                     whole_key(Some(key), "the result of the key function").map(RecordKey::Own)
                 }
@@ -302,7 +342,10 @@ pub(super) fn decode_json_or_nothing<T: for<'de> Deserialize<'de>>(
 impl<T> Clone for HttpAdapter<T> {
     fn clone(&self) -> Self {
         Self {
-            decode: Arc::clone(&self.decode),
+            decoder: Decoder {
+                decode: Arc::clone(&self.decoder.decode),
+                is_custom: self.decoder.is_custom,
+            },
             scope: self.scope.clone(),
             key: self.key.clone(),
             missing_key: self.missing_key,

@@ -111,7 +111,7 @@ impl<T: Send + 'static> HttpService<T> {
     }
 
     /// Takes a request whose body has been read through its attempt, and returns the reply for the
-    /// client. A request that is too large, or cannot be decoded, is rejected without an attempt.
+    /// client. A request that is too large, or cannot be decoded, gets no attempt.
     async fn run_request(&self, request: Request<Bytes>) -> Reply {
         if request.body().len() > self.max_body_bytes {
             return self.too_large();
@@ -136,6 +136,19 @@ impl<T: Send + 'static> HttpService<T> {
             Err(refused) => return self.refuse(refused),
         };
         let deadlines = self.deadlines(&parts);
+        let body = match body {
+            Ok(body) => body,
+            Err(error) => {
+                let completed = self.idempotency.find_completed_request(subject, deadlines);
+                // Boxed, so that the futures of all other requests are no larger.
+                return match Box::pin(completed).await {
+                    Some((report, span)) => {
+                        span.in_scope(|| self.reply_from_report(report, None, &binding))
+                    }
+                    None => self.refuse(error.into()),
+                };
+            }
+        };
         let x_ray = context::x_ray(&parts);
         let has_key = matches!(subject, KeyOrUnprotected::Key { .. });
         let replies = OnceLock::new();

@@ -8,7 +8,7 @@ use http::header::{AUTHORIZATION, HeaderName, SET_COOKIE};
 use http::{Request, Uri};
 use serde::Deserialize;
 
-use super::adapter::{Decode, HttpAdapter, KeyLocation, decode_json_or_nothing};
+use super::adapter::{Decoder, HttpAdapter, KeyLocation, decode_json_or_nothing};
 use super::erased::ErasedHandler;
 use super::problem;
 use super::reply::{IntoReply, KEPT_HEADERS};
@@ -70,7 +70,10 @@ impl Idempotency {
         HttpWithoutScope {
             idempotency: self.clone(),
             handler: Arc::new(handler),
-            decode: Arc::new(decode_json_or_nothing),
+            decoder: Decoder {
+                decode: Arc::new(decode_json_or_nothing),
+                is_custom: false,
+            },
         }
     }
 
@@ -108,7 +111,12 @@ impl Idempotency {
         HttpWithoutScope {
             idempotency: self.clone(),
             handler: Arc::new(handler),
-            decode: Arc::new(move |request: &Request<Bytes>| decode(request).map_err(decode_error)),
+            decoder: Decoder {
+                decode: Arc::new(move |request: &Request<Bytes>| {
+                    decode(request).map_err(decode_error)
+                }),
+                is_custom: true,
+            },
         }
     }
 }
@@ -119,7 +127,7 @@ impl Idempotency {
 pub struct HttpWithoutScope<T> {
     idempotency: Idempotency,
     handler: Arc<dyn ErasedHandler<T>>,
-    decode: Arc<Decode<T>>,
+    decoder: Decoder<T>,
 }
 
 impl<T> HttpWithoutScope<T> {
@@ -129,7 +137,7 @@ impl<T> HttpWithoutScope<T> {
         HttpService {
             idempotency: self.idempotency,
             handler: self.handler,
-            adapter: HttpAdapter::new(self.decode, scope),
+            adapter: HttpAdapter::new(self.decoder, scope),
             kept_headers: KEPT_HEADERS.to_vec(),
             max_body_bytes: MAX_BODY_BYTES,
             documentation: problem::DRAFT.into(),
@@ -146,9 +154,10 @@ impl<T> HttpWithoutScope<T> {
 ///
 /// # Edge cases
 ///
-/// A 400 in response to a retry does not prove that the first request had no effect. The crate
-/// decodes the body before it reads the record, so a new deployment can reject a body that the old
-/// code accepted.
+/// A 400 in response to a retry does not prove that the first request had no effect, because a
+/// new deployment can reject a body that the old code accepted. Such a retry still gets its stored
+/// reply if its request is completed and its record can be read, unless you use
+/// [`http_with`](Idempotency::http_with) or [`key_by`](Self::key_by).
 pub struct HttpService<T> {
     pub(super) idempotency: Idempotency,
     pub(super) handler: Arc<dyn ErasedHandler<T>>,

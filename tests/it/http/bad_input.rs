@@ -33,7 +33,8 @@ async fn each_is_answered_400_without_its_values() {
     assert_eq!(problem(&response), (400, "invalid_key".to_owned()));
     let response = service.process(request("undefined")).await;
     assert_eq!(problem(&response), (400, "invalid_key".to_owned()));
-    assert_eq!(lab.wire.count(), 0);
+    // A body that does not decode may be the retry of a completed request, so its record is read.
+    assert_eq!(lab.wire.take_operations(), ["GetItem"; 6]);
     assert!(!logs.text().contains("4111"));
 }
 

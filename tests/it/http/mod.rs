@@ -2,6 +2,7 @@
 
 mod answers;
 mod bad_input;
+mod deployments;
 mod gateways;
 mod keys;
 mod methods;
