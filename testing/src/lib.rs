@@ -34,7 +34,7 @@ pub use self::clock::ManualClock;
 pub use self::dynamodb::DynamoDb;
 #[cfg(feature = "embedded")]
 pub use self::embedded::Server;
-pub use self::every_fault::{Cases, EveryFault, Gap};
+pub use self::every_fault::{Cases, EveryFault, Gap, Recordings};
 pub use self::failure::TestError;
 pub use self::mode::Mode;
 pub use self::provider::Provider;

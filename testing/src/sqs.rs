@@ -94,13 +94,24 @@ pub(crate) fn receipt_in(handle: &str) -> &str {
     handle.rfind('#').map_or(handle, |at| &handle[..=at])
 }
 
+const ID_PREFIX: &str = "00000000-0000-4000-8000-";
+
 /// Returns an id that no other message of this process has.
 pub(crate) fn next_id() -> String {
     static MESSAGES: AtomicU64 = AtomicU64::new(1);
-    format!(
-        "00000000-0000-4000-8000-{:012}",
-        MESSAGES.fetch_add(1, Ordering::Relaxed)
-    )
+    let number = MESSAGES.fetch_add(1, Ordering::Relaxed);
+    format!("{ID_PREFIX}{number:012}")
+}
+
+/// If the kit has generated this id or sequence number, returns one of the same form that depends
+/// only on `number`.
+pub(crate) fn constant_id(id: &str, number: usize) -> Option<String> {
+    if id.starts_with(ID_PREFIX) {
+        // Another prefix, so that no later id of the kit is equal.
+        return Some(format!("00000000-0000-4000-9000-{number:012}"));
+    }
+    let is_sequence_number = (FIRST_SEQUENCE..next_sequence()).contains(&id.parse().ok()?);
+    is_sequence_number.then(|| (FIRST_SEQUENCE + number as u128).to_string())
 }
 
 /// The first sequence number. Real ones do not fit a `u64`, either.

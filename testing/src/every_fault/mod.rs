@@ -9,7 +9,9 @@
 //! 4. After each run, check the user's invariant. Report the first case that breaks it.
 //!
 //! `rules` lists all cases, `search` plans them, `subject` runs and judges them, `feed` plays the
-//! source, and `crate::wire` injects the faults. This is not a deterministic scheduler: handlers
+//! source, and `crate::wire` injects the faults. `recordings` uses these parts for a test of its own.
+//!
+//! This is not a deterministic scheduler: handlers
 //! use the real Tokio and the real SDK, so the kit sometimes has to wait in real time.
 
 mod case_log;
@@ -23,6 +25,7 @@ mod names;
 mod optimistic_locks;
 mod preview;
 mod receives;
+mod recordings;
 mod records;
 mod report;
 mod rules;
@@ -36,7 +39,7 @@ mod timeout;
 mod verdict;
 mod warm;
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use lambda_idempotency::SqsService;
@@ -45,14 +48,13 @@ use serde_json::Value;
 
 use self::feed::{Input, Messages};
 pub use self::gaps::Gap;
-use self::gaps::Gaps;
 use self::preview::Previewed;
+pub use self::recordings::Recordings;
 pub use self::report::Cases;
 use self::search::Options;
 use self::subject::{Check, Test};
-use crate::sandbox::deliveries::Answer;
 use crate::sandbox::snapshot::Snapshot;
-use crate::{Mode, Sandbox, SqsMessage, TestError, open_files, sqs};
+use crate::{Mode, Sandbox, SqsMessage, TestError, open_files};
 
 /// The number of cases that run at the same time. Each holds a few sockets.
 const AT_ONCE: usize = 8;
@@ -327,29 +329,20 @@ impl EveryFault {
         let set_up = move |sandbox: Sandbox, mode: Mode| {
             let service = mode.apply(function(sandbox)?);
             Ok(move |event: Value, context: Context| {
-                let batch = sqs::batch(event["Records"].as_array().into_iter().flatten());
-                let service = service.clone();
-                async move { Answer::of(&service, batch, &context).await }
+                sources::invoke_with_batch(service.clone(), event, context)
             })
         };
+        let input = Input::Messages(Messages {
+            sender: cases::Sender::Waiting,
+            all,
+            copies: previewed.copies,
+            movable: previewed.movable,
+        });
         let test = Test {
-            snapshot,
-            input: Input::Messages(Messages {
-                sender: cases::Sender::Waiting,
-                all,
-                copies: previewed.copies,
-                movable: previewed.movable,
-            }),
-            set_up,
-            invariant,
             checks: self.checks,
             shares_state: self.options.has_outside_state.into(),
-            may_have_left_state: false.into(),
-            gaps: Gaps::default(),
-            retry_window: None,
-            always_failing: Mutex::default(),
-            without_a_fault: OnceLock::new(),
             not_running: previewed.not_running,
+            ..Test::new(snapshot, input, set_up, invariant)
         };
         test.gaps.note(Gap::NotMoved, previewed.loses_key_in_a_move);
         test.search(self.options, previewed.not_sent_again).await

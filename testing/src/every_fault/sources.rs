@@ -4,11 +4,11 @@
 //! then runs the same search as for SQS. Events and requests wait in a `Queue`, which retries them.
 
 use std::fmt::Display;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use http::{Request, Response};
+use lambda_idempotency::SqsService;
 use lambda_runtime::{Context, LambdaEvent, Service};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use super::cases::Sender;
 use super::feed::{Input, Messages};
-use super::gaps::{Gap, Gaps, REFUSED};
+use super::gaps::{Gap, REFUSED};
 use super::report::DOES_NOT_FIT;
 use super::subject::Test;
 use super::warm::Warm;
@@ -208,13 +208,7 @@ impl EveryFault {
         }
         let set_up = |sandbox: Sandbox, _: Mode| {
             let service = Warm::new(function(sandbox.clone())?);
-            Ok(move |mut batch: Value, context: Context| {
-                let instance = service.instances_for(&batch);
-                renew_retried_requests(&sandbox, &mut batch);
-                each_of(batch, context, move |event, context| {
-                    invoke(instance(), event, context)
-                })
-            })
+            Ok(move |batch, context| invoke_each(&sandbox, &service, batch, context))
         };
         let mut test = self
             .test(Input::Invocations(invocations), set_up, invariant)
@@ -294,19 +288,8 @@ impl EveryFault {
             Ok(move |batch: Value, context: Context| {
                 let instance = service.instances_for(&batch);
                 each_of(batch, context, move |position, context| {
-                    let mut request =
-                        requests[position.parse::<usize>().unwrap_or_default()].clone();
-                    // `lambda_http` passes the Lambda context as an extension of the request.
-                    request.extensions_mut().insert(context);
-                    #[cfg(feature = "api-gateway")]
-                    copies::renew_request_id(request.extensions_mut());
-                    let response = instance().call(request);
-                    async {
-                        let response = response.await?;
-                        let status = response.status();
-                        let has_retry_after = response.headers().contains_key("retry-after");
-                        final_status(status.as_u16().into(), has_retry_after, status.to_string())
-                    }
+                    let request = requests[position.parse::<usize>().unwrap_or_default()].clone();
+                    send_request(instance(), request, context)
                 })
             })
         };
@@ -353,21 +336,60 @@ impl EveryFault {
             claims.push(mode.claim());
             is_new
         });
+        let snapshot = Snapshot::of(&self.sandbox).await?;
         Ok(Test {
-            snapshot: Snapshot::of(&self.sandbox).await?,
-            input,
-            set_up,
-            invariant,
             checks: self.checks.clone(),
             shares_state: self.options.has_outside_state.into(),
-            may_have_left_state: false.into(),
-            gaps: Gaps::default(),
-            retry_window: None,
-            always_failing: Mutex::default(),
-            without_a_fault: std::sync::OnceLock::new(),
-            not_running: Vec::new(),
+            ..Test::new(snapshot, input, set_up, invariant)
         })
     }
+}
+
+/// Invokes an SQS service with the records of an event.
+pub(super) async fn invoke_with_batch<B: Send + 'static>(
+    service: SqsService<B>,
+    event: Value,
+    context: Context,
+) -> Answer {
+    let batch = sqs::batch(event["Records"].as_array().into_iter().flatten());
+    Answer::of(&service, batch, &context).await
+}
+
+/// Invokes a function once for each event that waits in a batch of the queue.
+pub(super) fn invoke_each<S, E>(
+    sandbox: &Sandbox,
+    service: &Warm<S>,
+    mut batch: Value,
+    context: Context,
+) -> impl Future<Output = Answer> + use<S, E>
+where
+    S: Service<LambdaEvent<E>, Response: Serialize, Error: Display> + Clone,
+    E: DeserializeOwned,
+{
+    let instance = service.instances_for(&batch);
+    renew_retried_requests(sandbox, &mut batch);
+    each_of(batch, context, move |event, context| {
+        invoke(instance(), event, context)
+    })
+}
+
+/// Sends an HTTP request, and judges the status as [`final_status`] does.
+pub(super) async fn send_request<S, B, R>(
+    service: Warm<S>,
+    mut request: Request<B>,
+    context: Context,
+) -> Result<Value, String>
+where
+    S: Service<Request<B>, Response = Response<R>, Error: Display>,
+{
+    // `lambda_http` passes the Lambda context as an extension of the request.
+    request.extensions_mut().insert(context);
+    #[cfg(feature = "api-gateway")]
+    copies::renew_request_id(request.extensions_mut());
+    let response = service.call(request).await?;
+    let status = response.status();
+    let has_retry_after = response.headers().contains_key("retry-after");
+    final_status(status.as_u16().into(), has_retry_after, status.to_string())
 }
 
 /// Gives new request ids to each gateway event that is delivered again. A gateway never retries, so

@@ -76,6 +76,25 @@ pub(super) struct Test<W, I> {
     pub(super) not_running: Vec<String>,
 }
 
+impl<W, I> Test<W, I> {
+    pub(super) fn new(snapshot: Snapshot, input: Input, set_up: W, invariant: I) -> Self {
+        Self {
+            snapshot,
+            input,
+            set_up,
+            invariant,
+            checks: Vec::new(),
+            shares_state: false.into(),
+            may_have_left_state: false.into(),
+            gaps: Gaps::default(),
+            retry_window: None,
+            always_failing: Mutex::default(),
+            without_a_fault: OnceLock::new(),
+            not_running: Vec::new(),
+        }
+    }
+}
+
 // These bounds are not bundled in a trait, because its associated types would keep the future of a
 // test from being `Send`.
 impl<W, F, Work, I, Held> Test<W, I>
@@ -264,7 +283,7 @@ where
         self.input.replace_copies(kept);
     }
 
-    async fn start(&self, case: &Case) -> Result<Run<F, Work>, String> {
+    pub(super) async fn start(&self, case: &Case) -> Result<Run<F, Work>, String> {
         let sandbox = Box::pin(self.snapshot.restore(case.mode)).await;
         let sandbox = sandbox.map_err(|error| {
             Failure::because("the sandbox of this case can't start", &*error).to_string()
@@ -467,7 +486,7 @@ where
 
     /// Invokes the function with each event at the same time, and returns the answers that reach
     /// the source.
-    async fn deliver(
+    pub(super) async fn deliver(
         &self,
         run: &mut Run<F, Work>,
         case: &Case,

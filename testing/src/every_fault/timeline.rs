@@ -66,6 +66,15 @@ impl Timeline {
         });
     }
 
+    /// Returns the name, the key and the answer of each call to a fake.
+    pub(super) fn calls(&self) -> impl Iterator<Item = [&str; 3]> {
+        let events = self.0.iter().flat_map(|section| &section.events);
+        events.filter_map(|event| match event {
+            Event::Call { name, key, end } => Some([name, key, end].map(String::as_str)),
+            _ => None,
+        })
+    }
+
     /// Notes that the last delivery had a message that the producer has sent again.
     pub(super) fn note_copy(&mut self) {
         if let Some(last) = self.0.last_mut() {

@@ -169,11 +169,17 @@ impl Sandbox {
 
     /// Deletes all items of a table.
     pub(crate) async fn clear(&self, table: &Table) -> Result<(), TestError> {
-        for mut item in self.scan(table).await? {
-            item.retain(|name, _| table.key.contains(name));
-            let delete = self.0.direct.delete_item().table_name(&table.name);
-            delete.set_key(Some(item)).send().await?;
+        for item in self.scan(table).await? {
+            self.delete(&table.name, item).await?;
         }
+        Ok(())
+    }
+
+    pub(crate) async fn delete(&self, table: &str, mut item: Item) -> Result<(), TestError> {
+        let key = self.table(table)?.key;
+        item.retain(|name, _| key.contains(name));
+        let delete = self.0.direct.delete_item().table_name(table);
+        delete.set_key(Some(item)).send().await?;
         Ok(())
     }
 
@@ -195,7 +201,7 @@ impl Sandbox {
             .collect()
     }
 
-    fn table(&self, name: &str) -> Result<Table, TestError> {
+    pub(crate) fn table(&self, name: &str) -> Result<Table, TestError> {
         let found = self.tables().into_iter().find(|table| table.name == name);
         found.ok_or_else(|| no_table(name))
     }

@@ -88,6 +88,8 @@ struct Inner {
     accesses: AtomicUsize,
     /// Whether the test has read items with numbers that a float would round.
     may_have_rounded: AtomicBool,
+    /// Whether the crate's errors show the names of steps instead of their hashes.
+    shows_step_names: AtomicBool,
     fakes: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
 }
 
@@ -169,6 +171,7 @@ impl Sandbox {
         let store = DynamoDbStore::new(self.client(), &settings.records);
         let builder = Idempotency::builder(store.attempt_timeout(NO_REAL_TIMEOUT))
             .consumer("sandbox")
+            .log_keys(self.0.shows_step_names.load(Relaxed))
             .__claim_if_possible(settings.mode.claim())
             .clock(self.0.wire.process_clock())
             .observer(self.0.wire.ends())
@@ -306,6 +309,18 @@ impl Sandbox {
             .tables
             .iter()
             .filter(|table| table.name != settings.records)
+    }
+
+    pub(crate) fn records_table(&self) -> &str {
+        &self.0.settings.records
+    }
+
+    pub(crate) fn has_real_time(&self) -> bool {
+        self.0.settings.has_real_time
+    }
+
+    pub(crate) fn show_step_names(&self) {
+        self.0.shows_step_names.store(true, Relaxed);
     }
 
     pub(crate) fn mode(&self) -> Mode {

@@ -93,6 +93,11 @@ impl Snapshot {
         (is_used(copy) || is_used(&self.sandbox)) && self.keeps_time.set(true).is_ok()
     }
 
+    /// Makes copies start at the original sandbox's time, unless the test has asked for the real time.
+    pub(crate) fn keep_time(&self) {
+        self.keeps_time.get_or_init(|| true);
+    }
+
     /// Fixes the start time of all later copies after the first case. Returns whether that case ran
     /// with the wrong time, and has to be repeated.
     pub(crate) fn decide_time(&self, copy: &Sandbox) -> bool {

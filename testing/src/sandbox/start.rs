@@ -136,6 +136,7 @@ impl SandboxBuilder {
             timestamps: Mutex::default(),
             accesses: 0.into(),
             may_have_rounded: false.into(),
+            shows_step_names: false.into(),
             fakes: Mutex::new([(TypeId::of::<Calls>(), calls)].into()),
         }))
     }

@@ -134,6 +134,17 @@ impl Stream {
         copy
     }
 
+    /// Returns an event for each waiting record, in the order in which the records were added.
+    pub(crate) fn single_record_events(&self) -> Vec<Value> {
+        let mut records = Vec::new();
+        for (number, shard) in self.shards.iter().enumerate() {
+            records.extend(shard.waiting().iter().map(|record| (number, record)));
+        }
+        records.sort_by_key(|(_, record)| (record.sequence_number.len(), &record.sequence_number));
+        let event = |(shard, record)| self.source.batch(shard, std::slice::from_ref(record));
+        records.into_iter().map(event).collect()
+    }
+
     /// Returns the sequence numbers of the records that wait, or are discarded.
     pub(crate) fn undone(&self) -> BTreeSet<String> {
         let undone = self.shards.iter().flat_map(|shard| {

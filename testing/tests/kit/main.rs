@@ -26,6 +26,7 @@ mod poison;
 mod provider;
 mod races;
 mod reads;
+mod recordings;
 mod refusals;
 mod retries;
 mod sandbox;
