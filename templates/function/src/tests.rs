@@ -47,6 +47,16 @@ async fn two_payments_cannot_overdraw_the_account() -> Result<(), TestError> {
     under_every_fault(&[payment("p-1", 7000), payment("p-2", 7000)], expected).await
 }
 
+/// Fails if a change would repeat or strand the work of a deployed version. The README says when
+/// to add a recording.
+#[tokio::test]
+async fn the_work_of_deployed_versions_is_continued() -> Result<(), TestError> {
+    let payments = [payment("p-1", 7000), payment("p-2", 7000)];
+    let function = |sandbox: Sandbox| Ok(service(sandbox.idempotency())?);
+    let recordings = start().await?.recordings("recordings");
+    recordings.run(function, &payments).await
+}
+
 fn payment(id: &str, amount: u64) -> SqsMessage {
     sqs::json(&json!({ "payment_id": id, "account": "1042", "amount": amount }))
 }

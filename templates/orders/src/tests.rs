@@ -69,6 +69,23 @@ async fn a_charge_in_doubt_is_not_repeated_once_the_provider_may_have_forgotten_
     Ok(())
 }
 
+/// Fails if a change would repeat or strand the work of a deployed version. The README says when
+/// to add a recording.
+#[tokio::test]
+async fn the_work_of_deployed_versions_is_continued() -> Result<(), TestError> {
+    let paid = order("o-1", 2, "good");
+    let declined = order("o-2", 1, "expired");
+    let sold_out = order("o-3", 9, "good");
+    let orders = [paid, declined, sold_out];
+    let recordings = start().await?.recordings("recordings/orders");
+    recordings.run(orders_function, &orders).await?;
+
+    let parcel = sqs::json(&json!({ "order_id": "o-1", "sku": "tea", "quantity": 2 }));
+    let warehouse = |sandbox: Sandbox| Ok(warehouse_service(sandbox.idempotency())?);
+    let recordings = start().await?.recordings("recordings/warehouse");
+    recordings.run(warehouse, [&parcel]).await
+}
+
 fn order(id: &str, quantity: u32, card: &str) -> SqsMessage {
     sqs::json(&json!({
         "order_id": id, "sku": "tea", "quantity": quantity, "amount": 450 * quantity, "card_token": card,

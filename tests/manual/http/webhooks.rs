@@ -65,6 +65,7 @@ fn webhook(builder: IdempotencyBuilder, clients: Clients) -> Result<HttpService<
         move |request: HttpRequest<Value>| save_event(clients.clone(), request.body),
     );
     let service = service.scope(Scope::anonymous()).key_at("/id")?;
+    let service = service.route(|_| "/events".to_owned());
     service.fingerprint_at("/data")
 }
 
@@ -315,5 +316,24 @@ async fn an_amount_in_two_events_needs_a_key_from_the_type_and_the_object() -> R
         let expected = json!({ "id": "a-1", "balance": balance, "updates": updates });
         assert_eq!(sandbox.items::<Value>("accounts").await?, [expected]);
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_constant_route_keeps_the_keys_of_a_deployed_webhook() -> Result<(), TestError> {
+    let (sandbox, _, moved) = start().await?;
+    let idempotency = sandbox.idempotency().consumer("payment-events").build()?;
+    let deployed = idempotency.http(async |_: HttpRequest<Value>| Ok(()));
+    let deployed = deployed.scope(Scope::anonymous()).key_at("/id")?;
+    let first = deployed
+        .fingerprint_at("/data")?
+        .process(event("active", 1))
+        .await;
+    assert_eq!(first.status(), 204);
+
+    let mut retry = event("active", 1);
+    *retry.uri_mut() = "/v2/hooks".parse()?;
+    let retry = moved.process(retry).await;
+    assert!(retry.headers().contains_key("idempotent-replayed"));
     Ok(())
 }

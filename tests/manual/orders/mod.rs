@@ -19,7 +19,7 @@ use crate::support::DAY;
 
 // ---- From src/orders.rs
 
-#[derive(Deserialize, Serialize)]
+#[derive(Deserialize)]
 pub struct Order {
     order_id: String,
     sku: String,
@@ -41,11 +41,13 @@ impl<P: Provider> Handler<Order> for Shop<P> {
         let order = &message.body;
 
         // `run` commits the reservation now, so that no one pays for an item that is sold out.
-        // If the handler runs again, `run` returns its first answer. Keep its key once you have
-        // deployed, or an unfinished order would not find its reservation.
+        // If the handler runs again, `run` returns its first answer. Its payload has only what the
+        // reservation depends on, so that `Order` can get new fields. Keep the key and the payload
+        // once you have deployed, or an unfinished order would not find its reservation.
         let (id, deadline) = (order.order_id.as_str(), message.deadline());
         let work = |_| async { Ok(reserve(order)) };
-        let done = self.idempotency.run(id, order, deadline, work).await?;
+        let goods = (&order.sku, order.quantity);
+        let done = self.idempotency.run(id, &goods, deadline, work).await?;
         let is_reserved = done.into_result().ok_or("the reservation has no result")?;
         if !is_reserved {
             return Ok(Transaction::new());
@@ -162,7 +164,8 @@ impl<P: Cancel> Handler<Order> for GiveUp<P> {
         let (id, deadline) = (order.order_id.as_str(), message.deadline());
         let canceled = Transaction::new().write(open(order, "canceled"));
         let work = |_| async { Ok(canceled.returning(false)) };
-        let done = self.idempotency.run(id, order, deadline, work).await?;
+        let goods = (&order.sku, order.quantity);
+        let done = self.idempotency.run(id, &goods, deadline, work).await?;
         let is_reserved = done.into_result().ok_or("the reservation has no result")?;
         if !is_reserved {
             return Ok(Transaction::new());
