@@ -103,7 +103,7 @@ async fn a_run_that_has_committed_nothing_has_to_be_forgotten_too() {
             async move {
                 let nothing = async |_| Ok(Transaction::new().returning(false));
                 idempotency
-                    .run("o-1", &order.body, order.deadline(), nothing)
+                    .run("o-1", &("tea", 2), order.deadline(), nothing)
                     .await?;
                 Ok(Transaction::new())
             }
