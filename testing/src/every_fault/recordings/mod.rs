@@ -321,8 +321,9 @@ fn way_out(source: Source, command: &str) -> String {
         Source::Sqs | Source::Events | Source::Stream => "",
     };
     format!(
-        "{old_path}Undo the change, or delete the recording. Delete it only if that version was never \
-         deployed, or once the procedure of docs/changing.md has made sure that none of its messages \
-         can return. After deleting it, record anew: {command}"
+        "{old_path}If docs/changing.md has a safe way to make your change, use that. Otherwise undo \
+         the change, or delete the recording. Delete it only if that version was never deployed, or \
+         once that page's procedure has made sure that none of its messages can return. After \
+         deleting it, record anew: {command}"
     )
 }
