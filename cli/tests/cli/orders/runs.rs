@@ -178,10 +178,8 @@ async fn a_corrected_order_whose_record_lists_only_a_run_is_finished_with_a_copi
     let service = scene.service(move |order: Message<Order>| {
         let (idempotency, bank) = (shop.idempotency.clone(), shop.provider.clone());
         async move {
-            let id = format!(
-                "invoice-{}",
-                json!(order.body)["order_id"].as_str().unwrap()
-            );
+            let body: Value = order.delivery().body().parse()?;
+            let id = format!("invoice-{}", body["order_id"].as_str().unwrap());
             let work = async |attempt| sell(&bank, &attempt, &id).await;
             idempotency
                 .run(id.as_str(), &(), order.deadline(), work)
