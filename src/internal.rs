@@ -3,6 +3,8 @@
 //! Nothing here is part of the public API, and any version can change it. That is why the kit and
 //! the command depend on exactly their own version of the crate.
 
+use std::sync::LazyLock;
+
 pub use crate::fixed_text::FixedText;
 #[cfg(feature = "sqs-visibility")]
 pub use crate::json::differences;
@@ -23,8 +25,16 @@ pub use crate::protocol::{machine, record_id};
 pub use crate::sending::sweep_note::SweepNote;
 #[cfg(feature = "sqs-visibility")]
 pub use crate::sources::sqs::received::record_of;
+use crate::store::AttributeNames;
 pub use crate::store::interface::Store;
 pub use crate::transaction::convert::{from_item, to_item};
 pub use crate::transaction::expression;
 pub use crate::transaction::failed_condition::Doubt;
+use crate::transaction::item::Item;
 pub use crate::transaction::limits::check_write;
+
+/// Parses an item that has the default names of attributes.
+pub fn read_record(item: &Item) -> RecordView {
+    static NAMES: LazyLock<AttributeNames> = LazyLock::new(AttributeNames::default);
+    NAMES.read(item)
+}

@@ -8,11 +8,15 @@ use clap_complete::Shell;
 use lambda_idempotency::{Envelope, Retention};
 use lambda_idempotency_rules::Severity;
 
+use crate::duration::parse_duration;
 use crate::help::{
-    AS_IN_THE_FUNCTION, COMMANDS, FORGET, MOVES, ONLY_BODY, RECOGNIZED, RESOLVE, RULES, STATES,
-    VARIABLES, VERDICTS, WHOSE, long, short,
+    AS_IN_THE_FUNCTION, COMMANDS, FORGET, LETTERS, MOVES, ONLY_BODY, RECOGNIZED, RECONCILE,
+    RESOLVE, RULES, STATES, TO_STORE, VARIABLES, VERDICTS, WHOSE, long, short,
 };
 use crate::keys::KeyPlace;
+
+/// How long a message is hidden from other readers while its queue is read.
+pub(crate) const DEFAULT_HIDE_SECONDS: i32 = 300;
 
 /// Checks deployments, redrives dead letters, and shows idempotency records.
 #[derive(Debug, Parser)]
@@ -42,7 +46,10 @@ pub(crate) enum Command {
         override_usage = "lambda-idempotency redrive QUEUE --table NAME --consumer NAME --key PLACE [OPTIONS]"
     )]
     Redrive(Redrive),
-    /// Shows the idempotency records of keys
+    /// Prints dead letters as JSON lines, or saves and deletes them
+    #[command(after_help = short(LETTERS), after_long_help = long(LETTERS))]
+    Letters(Letters),
+    /// Shows the idempotency records of keys, or the unfinished ones
     #[command(after_help = short(STATES), after_long_help = long(STATES))]
     Show(Show),
     /// Lists the records of an idempotency table
@@ -58,6 +65,13 @@ pub(crate) enum Command {
         lambda-idempotency resolve KEY... --table NAME --call-again [OPTIONS]"
     )]
     Resolve(Resolve),
+    /// Settles many steps in doubt from the provider's export of its charges
+    #[command(after_help = short(RECONCILE), after_long_help = long(RECONCILE))]
+    #[command(
+        override_usage = "lambda-idempotency reconcile FILE --count N --paid STATUS --table NAME --consumer NAME\n       \
+        --step NAME --result JSON [OPTIONS]"
+    )]
+    Reconcile(Reconcile),
     /// Creates idempotency tables
     #[command(subcommand)]
     Table(Table),
@@ -208,7 +222,7 @@ pub(crate) struct QueueOptions {
     /// Hides messages from other readers for this long while the queue is read, or longer if
     /// the reading takes longer. They become visible at the end and after Ctrl-C. If the
     /// command is killed, they become visible when this time is over.
-    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(i32).range(1..=43_200))]
+    #[arg(long, value_name = "SECONDS", default_value_t = DEFAULT_HIDE_SECONDS, value_parser = clap::value_parser!(i32).range(1..=43_200))]
     #[arg(hide_short_help = true, verbatim_doc_comment)]
     pub(crate) hide: i32,
 }
@@ -272,14 +286,36 @@ pub(crate) struct Redrive {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct Letters {
+    /// The dead-letter queue: its name, URL or ARN
+    #[arg(value_name = "QUEUE")]
+    pub(crate) queue: String,
+    /// The ids of the messages; by default, all messages
+    #[arg(value_name = "ID")]
+    pub(crate) ids: Vec<String>,
+    /// Appends these messages to deleted-letters.json, and deletes them
+    #[arg(long, requires = "ids")]
+    pub(crate) delete: bool,
+    /// Shows what it would delete, and deletes nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Deletes without asking
+    #[arg(long)]
+    pub(crate) yes: bool,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct Show {
     /// Record ids such as payments#p-1; with --consumer, keys such as p-1
     ///
     /// Only for `Key::parts`, join the parts with #, and write % as %25 and # as %23 within
     /// them. The parts T#1 and p1 give T%231#p1.
-    #[arg(required = true, value_name = "KEY")]
+    #[arg(required_unless_present = "unfinished", value_name = "KEY")]
     #[arg(verbatim_doc_comment)]
     pub(crate) keys: Vec<String>,
+    /// Shows the unfinished records, and the parked ones that are not reprocessed
+    #[arg(long, conflicts_with = "keys", requires = "consumer")]
+    pub(crate) unfinished: bool,
     #[command(flatten)]
     pub(crate) records: Records,
     /// Prints JSON
@@ -300,9 +336,9 @@ pub(crate) struct Records {
     ///
     /// A record stores only when it expires. The default is the variable RETENTION_DAYS, if that
     /// is a number. Otherwise it is 60 days.
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     #[arg(verbatim_doc_comment)]
-    retention: Option<humantime::Duration>,
+    retention: Option<Duration>,
 }
 
 impl Records {
@@ -318,10 +354,7 @@ impl Records {
             .ok()
             .and_then(|days| days.parse::<u64>().ok())
             .map(|days| Duration::from_secs(days.saturating_mul(24 * 60 * 60)));
-        self.retention
-            .map(Duration::from)
-            .or(days)
-            .map(Retention::from)
+        self.retention.or(days).map(Retention::from)
     }
 }
 
@@ -334,11 +367,11 @@ pub(crate) struct List {
     #[arg(hide_possible_values = true)]
     pub(crate) status: Option<StatusOption>,
     /// Lists only records that were written longer ago, such as 15m or 3d
-    #[arg(long, value_name = "TIME")]
-    pub(crate) older_than: Option<humantime::Duration>,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    pub(crate) older_than: Option<Duration>,
     /// Lists only records that were written within this time
-    #[arg(long, value_name = "TIME")]
-    pub(crate) newer_than: Option<humantime::Duration>,
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    pub(crate) newer_than: Option<Duration>,
     /// Prints one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
@@ -431,6 +464,79 @@ impl Resolve {
     }
 }
 
+#[derive(Debug, Args)]
+#[command(mut_arg("consumer", |consumer| consumer.required(true)))]
+pub(crate) struct Reconcile {
+    /// The provider's export of all charges, in CSV
+    #[arg(value_name = "FILE")]
+    pub(crate) file: PathBuf,
+    /// The number of charges in the provider's unfiltered list
+    ///
+    /// Take it from the provider, for the same time as the export. Never count the file's rows.
+    #[arg(long, value_name = "N", verbatim_doc_comment)]
+    pub(crate) count: usize,
+    /// The status that the file gives a successful charge
+    #[arg(long, value_name = "STATUS")]
+    pub(crate) paid: String,
+    /// The header of the column id, amount, amount_refunded or status; can be repeated
+    #[arg(long, value_name = "NAME=HEADER", value_parser = name_and_value, hide_short_help = true)]
+    pub(crate) column: Vec<(String, String)>,
+    /// The character between the file's cells, or `tab`
+    #[arg(long, value_name = "CHARACTER", default_value = ",", value_parser = delimiter)]
+    #[arg(hide_short_help = true)]
+    pub(crate) delimiter: u8,
+    #[command(flatten)]
+    pub(crate) records: Records,
+    /// The step that charges, as `show` lists it
+    #[arg(long, value_name = "NAME")]
+    pub(crate) step: String,
+    /// A paid step's result, with "$amount" and "$COLUMN" for the row's cells
+    #[arg(long, value_name = "JSON")]
+    pub(crate) result: String,
+    /// The dead-letter queue: its name, URL or ARN
+    #[arg(long, value_name = "QUEUE", requires_all = ["key", "amount"], help_heading = TO_STORE)]
+    pub(crate) queue: Option<String>,
+    /// Where the key is, as for `redrive`: body:/POINTER, attribute:NAME, ...
+    #[arg(long, value_name = "PLACE", requires = "queue", help_heading = TO_STORE)]
+    key: Vec<KeyPlace>,
+    /// The envelope around the body: none, sns, event-bridge or detect
+    #[arg(long, value_enum, value_name = "KIND", hide_possible_values = true)]
+    #[arg(requires = "queue", help_heading = TO_STORE)]
+    envelope: Option<Wrapping>,
+    /// The body's amount: a JSON integer in the unit of the file's digits
+    #[arg(long, value_name = "POINTER", value_parser = pointer)]
+    #[arg(requires = "queue", help_heading = TO_STORE)]
+    pub(crate) amount: Option<String>,
+    /// Shows the plan, and changes nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Changes the records without asking
+    #[arg(long)]
+    pub(crate) yes: bool,
+    /// Prints JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+impl Reconcile {
+    pub(crate) fn consumer(&self) -> &str {
+        self.records.consumer.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the settings with which the keys of the dead letters are found.
+    pub(crate) fn function(&self) -> Function {
+        Function {
+            table: self.records.table.clone(),
+            consumer: self.consumer().to_owned(),
+            key: self.key.clone(),
+            envelope: self.envelope,
+            fingerprint_at: Vec::new(),
+            original_id: None,
+            trust_options: false,
+        }
+    }
+}
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum Table {
     /// Creates an on-demand table with time to live, recovery and deletion protection
@@ -498,4 +604,17 @@ fn name_and_value(text: &str) -> Result<(String, String), String> {
     let pair = text.split_once('=').filter(|(name, _)| !name.is_empty());
     let (name, value) = pair.ok_or("write NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
+}
+
+fn delimiter(text: &str) -> Result<u8, &'static str> {
+    match text.as_bytes() {
+        b"tab" => Ok(b'\t'),
+        &[character] => Ok(character),
+        _ => Err("write one ASCII character, such as ';', or tab"),
+    }
+}
+
+fn pointer(text: &str) -> Result<String, String> {
+    lambda_idempotency::Key::body(text).map_err(|error| error.to_string())?;
+    Ok(text.to_owned())
 }

@@ -38,6 +38,15 @@ Read `lambda-idempotency explain forget` first: without its record, a message re
 pub(crate) const RESOLVE: &str = "\
 The handler believes what you store, so first read docs/operating.md#finish-a-stuck-order";
 
+pub(crate) const LETTERS: &str = "\
+Never delete the body that has made a call. Of a FIFO queue, only the first messages of each group
+can be reached. More: docs/operating.md#print-or-delete-dead-letters";
+
+pub(crate) const RECONCILE: &str = "\
+A missing row can charge twice, so first read docs/operating.md#finish-many-orders-at-once";
+
+pub(crate) const TO_STORE: &str = "To store results, which needs the amounts of the dead letters";
+
 /// The headings of options. Each override answers one of the three questions in `docs/redrive.md`.
 pub(crate) const AS_IN_THE_FUNCTION: &str = "As in your function";
 pub(crate) const WHOSE: &str = "If it is unclear whether a message is this function's";

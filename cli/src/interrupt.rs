@@ -2,11 +2,13 @@
 //! the work checks between requests.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 #[cfg(unix)]
 use tokio::signal::unix;
 
-use crate::output::tell;
+use crate::failure::Failure;
+use crate::output::{self, tell};
 
 static IS_ASKED: AtomicBool = AtomicBool::new(false);
 
@@ -59,4 +61,20 @@ fn ask(signal: i32) {
 
 pub(crate) fn is_asked() -> bool {
     IS_ASKED.load(Ordering::Relaxed)
+}
+
+/// Asks as [`output::confirm`] does, but also takes a signal for a no. After [`listen`], a signal no
+/// longer ends the wait for an answer.
+pub(crate) async fn confirm(question: String, otherwise: &'static str) -> Result<(), Failure> {
+    // Tokio would wait for a blocking task of its own before the process ends.
+    let asking = std::thread::spawn(move || output::confirm(&question, otherwise));
+    while !asking.is_finished() {
+        if is_asked() {
+            return Err(Failure::new(otherwise.to_owned()));
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    asking
+        .join()
+        .unwrap_or_else(|_| Err(Failure::new(otherwise.to_owned())))
 }

@@ -2,13 +2,14 @@
 //! records.
 //!
 //! `args` defines the subcommands. `doctor` and `live` implement `check` and `doctor` with the
-//! rules in `cli/rules`. `queues` implements `replay-check` and `redrive`, and `records` the
-//! subcommands that work on the table.
+//! rules in `cli/rules`. `queues` implements `replay-check`, `redrive` and `letters`, and `records` the
+//! subcommands that work on the table. `reconcile` uses both.
 
 mod args;
 mod arn;
 mod clients;
 mod doctor;
+mod duration;
 mod explain;
 mod failure;
 mod generate;
@@ -18,6 +19,7 @@ mod keys;
 mod live;
 mod output;
 mod queues;
+mod reconcile;
 mod record_id;
 mod records;
 mod visible;
@@ -66,6 +68,7 @@ fn tell_inherited_table(command: &Command) {
         Command::List(arguments) => &arguments.records.table,
         Command::Forget(arguments) => &arguments.records.table,
         Command::Resolve(arguments) => &arguments.table,
+        Command::Reconcile(arguments) => &arguments.records.table,
         _ => return,
     };
     let is_given = std::env::args_os().any(|one| one.as_encoded_bytes().starts_with(b"--table"));
@@ -80,6 +83,7 @@ async fn run(command: Command) -> Result<Exit, Failure> {
         Command::Check(arguments) => doctor::templates(arguments),
         Command::ReplayCheck(arguments) => queues::replay_check(arguments).await,
         Command::Redrive(arguments) => queues::redrive(arguments).await,
+        Command::Letters(arguments) => queues::letters(arguments).await,
         Command::Show(arguments) => records::show(arguments).await,
         Command::List(arguments) => records::list(arguments).await,
         Command::Forget(arguments) if !arguments.step.is_empty() => {
@@ -88,6 +92,7 @@ async fn run(command: Command) -> Result<Exit, Failure> {
         Command::Forget(arguments) => records::forget(arguments).await,
         Command::Resolve(arguments) if arguments.call_again => records::call_again(arguments).await,
         Command::Resolve(arguments) => records::resolve(arguments).await,
+        Command::Reconcile(arguments) => reconcile::reconcile(arguments).await,
         Command::Table(Table::Create { name, dry_run }) => records::create(&name, dry_run).await,
         Command::Generate(what) => generate::generate(what),
         Command::Explain { code } => explain::explain(&code),

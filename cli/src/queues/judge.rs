@@ -232,6 +232,15 @@ impl Judge {
         Ok(verdicts)
     }
 
+    /// Returns a preview of each message, which has its record's id and its body without the envelope.
+    pub(super) async fn find_keys(
+        &self,
+        messages: &[Message],
+        arn: &str,
+    ) -> Result<Vec<Preview>, Failure> {
+        self.preview(messages, arn, self.envelope, &[]).await
+    }
+
     /// Returns the doubt that counts for a message. For a message that would run, that is the first
     /// doubt of any read: the record that caused it may be gone by the second read, but that does
     /// not resolve the doubt.

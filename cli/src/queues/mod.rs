@@ -5,8 +5,11 @@
 //! what the function would do, and `decision` turns that into an action: move, done or hold.
 //! Meanwhile `evidence` looks for signs that the options don't match the function. `replay_check`
 //! prints the result, and `mover` acts on it for `redrive`.
+//!
+//! `letters` only prints or deletes messages, and `amounts` reads them for `reconcile`.
 
 mod address;
+mod amounts;
 mod attributes;
 mod conflicts;
 mod counts;
@@ -20,6 +23,7 @@ mod hidden;
 mod holds;
 mod identity;
 mod judge;
+mod letters;
 mod mover;
 mod notes;
 mod queue;
@@ -33,5 +37,7 @@ mod sources;
 mod traces;
 mod unsettled;
 
+pub(crate) use self::amounts::{Amounts, read_amounts};
+pub(crate) use self::letters::letters;
 pub(crate) use self::redrive::redrive;
 pub(crate) use self::replay_check::replay_check;

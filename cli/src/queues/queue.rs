@@ -88,14 +88,22 @@ pub(super) struct Queue<'a> {
 }
 
 impl<'a> Queue<'a> {
-    /// Finds a queue by its name, URL or ARN.
+    /// Finds the queue of a function that has this table.
     pub(super) async fn open(
         client: &'a Client,
         options: &QueueOptions,
         table: &str,
     ) -> Result<Self, Failure> {
-        let queue = &options.name;
-        check_account(client, queue, table).await?;
+        check_account(client, &options.name, table).await?;
+        Self::open_by_name(client, &options.name, options.hide).await
+    }
+
+    /// Finds a queue by its name, URL or ARN. Each receive hides its messages for `hide` seconds.
+    pub(super) async fn open_by_name(
+        client: &'a Client,
+        queue: &str,
+        hide: i32,
+    ) -> Result<Self, Failure> {
         let url = url(client, queue, None).await?;
         let Attributes {
             arn,
@@ -119,7 +127,7 @@ impl<'a> Queue<'a> {
             behind: 0,
             has_had_full_batch: false,
             seen: HashSet::new(),
-            kept: Hidden::new(options.hide),
+            kept: Hidden::new(hide),
             is_at_limit: false,
             seen_again: 0,
             spare_receives: SPARE_RECEIVES,
@@ -323,6 +331,28 @@ impl<'a> Queue<'a> {
         self.moved.insert(new_id);
     }
 
+    /// Deletes a message that was received.
+    pub(super) async fn delete(&mut self, message: &Message) -> Result<(), Failure> {
+        let id = message.message_id().unwrap_or_default();
+        // Only the latest receipt handle of a message deletes it.
+        let request = self.client.delete_message().queue_url(&self.url);
+        let deleted = request
+            .set_receipt_handle(self.kept.receipt_of(message))
+            .send()
+            .await;
+        deleted
+            .map_err(cannot(format!("delete {id}")))
+            .map_err(|why| {
+                if why.is_denial() {
+                    why
+                } else {
+                    Failure::new(format!("{why}; it may have been deleted"))
+                }
+            })?;
+        self.note_deleted(message);
+        Ok(())
+    }
+
     /// Notes that a message has left the queue.
     pub(super) fn note_deleted(&mut self, message: &Message) {
         self.kept.remove(message);
@@ -415,6 +445,15 @@ impl<'a> Queue<'a> {
     /// Returns the exit code for a queue that was read without a fault, or in part.
     pub(super) fn exit(&self) -> Exit {
         if self.may_have_more() || self.has_left_hidden || self.has_survivor {
+            Exit::Unchecked
+        } else {
+            Exit::Clean
+        }
+    }
+
+    /// Returns the exit code for whether all messages were given back.
+    pub(super) fn release_exit(&self) -> Exit {
+        if self.has_left_hidden {
             Exit::Unchecked
         } else {
             Exit::Clean

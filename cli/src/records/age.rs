@@ -18,7 +18,9 @@ pub(super) const SKEW_SECONDS: u64 = 60;
 const LONGEST_LEASE_SECONDS: u64 = 90 * 60;
 
 /// The time since a record was claimed or completed.
-pub(super) struct Age {
+pub(crate) struct Age {
+    /// When that was, in seconds since the epoch.
+    pub(crate) written: u64,
     pub(super) time: Duration,
     /// The retention that was assumed to compute the age.
     pub(super) retention: Duration,
@@ -60,6 +62,7 @@ impl Age {
             LONGEST_LEASE_SECONDS
         };
         (written <= now + SKEW_SECONDS + ahead).then(|| Self {
+            written,
             time: Duration::from_secs(now.saturating_sub(written)),
             retention: Duration::from_secs(retention.as_secs()),
             is_of_parking,
@@ -68,7 +71,7 @@ impl Age {
 }
 
 /// Returns the age of a record that was read as a whole.
-pub(super) fn age(id: &RecordId, record: &Record, records: &Records, now: Moment) -> Option<Age> {
+pub(crate) fn age(id: &RecordId, record: &Record, records: &Records, now: Moment) -> Option<Age> {
     let names_claim = record.token.is_some() || record.origin.is_some();
     let is_completed = record.status == Status::Completed;
     Age::of(

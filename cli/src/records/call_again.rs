@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use aws_sdk_dynamodb::Client;
-use lambda_idempotency::internal::{Moment, Record, StepResults};
+use lambda_idempotency::internal::{Moment, Record};
 
-use super::edit::{CHANGED, after_changes, replace_steps};
+use super::edit::{CHANGED, after_changes, replace_steps, with_new_windows};
 use super::reprocessing::Reprocessing;
 use super::step::Step;
 use super::waiting::{check_run, no_record, obstacle};
@@ -146,12 +146,6 @@ impl Change {
         Ok(())
     }
 
-    fn new_steps(&self) -> StepResults {
-        let mut record = self.record.clone();
-        record.allow_calls_again(Moment::at(SystemTime::now()));
-        record.steps
-    }
-
     /// Writes the change, with `own`, which is that of the record's reprocessing. Returns `false` if
     /// a record has changed since it was read.
     async fn store(
@@ -160,10 +154,10 @@ impl Change {
         table: &str,
         own: Option<&Self>,
     ) -> Result<bool, Failure> {
-        let (id, record, steps) = (&self.id, &self.record, self.new_steps());
+        let (id, record, steps) = (&self.id, &self.record, with_new_windows(&self.record));
         match &self.reprocessing {
             Some(run) => {
-                let own_steps = own.map(Self::new_steps);
+                let own_steps = own.map(|own| with_new_windows(&own.record));
                 run.store(client, table, (id, record), &steps, own_steps)
                     .await
             }

@@ -1,9 +1,11 @@
-//! The write by which `forget --step` and `resolve` change the steps of a record.
+//! The write by which `forget --step`, `resolve` and `reconcile` change the steps of a record.
+
+use std::time::SystemTime;
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::types::{AttributeValue, Update};
-use lambda_idempotency::internal::{Record, Status, StepResults};
+use lambda_idempotency::internal::{Moment, Record, Status, StepResults};
 
 use super::delete::if_unchanged;
 use super::read;
@@ -12,7 +14,7 @@ use crate::failure::{Failure, cannot};
 use crate::record_id::RecordId;
 
 /// What to tell the user if [`replace_steps`] returns `false`.
-pub(super) const CHANGED: &str = "has changed since it was read. Check with `show` whether it \
+pub(crate) const CHANGED: &str = "has changed since it was read. Check with `show` whether it \
     still needs your change";
 
 /// Stores these steps, unless the record has changed since it was read. Returns whether the record
@@ -88,10 +90,17 @@ pub(super) fn update_steps(
 }
 
 /// Returns the steps of a record with one more result.
-pub(super) fn with_result(record: &Record, name: &str, result: &str) -> StepResults {
+pub(crate) fn with_result(record: &Record, name: &str, result: &str) -> StepResults {
     let mut steps = record.steps.clone();
     steps.insert(name.to_owned(), result.to_owned());
     steps
+}
+
+/// Returns the steps of a record in which each step without a result may call again from now on.
+pub(crate) fn with_new_windows(record: &Record) -> StepResults {
+    let mut record = record.clone();
+    record.allow_calls_again(Moment::at(SystemTime::now()));
+    record.steps
 }
 
 /// Adds to the failure of a write that it may have been applied, unless it was denied.
@@ -105,7 +114,7 @@ pub(super) fn in_doubt(why: Failure) -> Failure {
 }
 
 /// Returns a function for `map_err` that adds how many records the command has already changed.
-pub(super) fn after_changes(count: usize) -> impl FnOnce(Failure) -> Failure {
+pub(crate) fn after_changes(count: usize) -> impl FnOnce(Failure) -> Failure {
     move |why| Failure::new(format!("{why}; {count} records were changed before"))
 }
 

@@ -148,10 +148,10 @@ impl<'a> Row<'a> {
         let mut is_wanted =
             status && consumer.is_none_or(|wanted| self.id.consumer() == Some(wanted));
         if let Some(than) = arguments.older_than {
-            is_wanted = is_wanted && self.age? > *than;
+            is_wanted = is_wanted && self.age? > than;
         }
         if let Some(than) = arguments.newer_than {
-            is_wanted = is_wanted && self.age? <= *than;
+            is_wanted = is_wanted && self.age? <= than;
         }
         Some(is_wanted)
     }

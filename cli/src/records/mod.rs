@@ -14,21 +14,27 @@ mod forget_steps;
 mod list;
 mod reprocessing;
 mod resolve;
+mod scan;
 mod show;
 mod state;
 mod step;
 mod waiting;
 
+pub(crate) use self::age::age;
 pub(crate) use self::call_again::call_again;
 pub(crate) use self::create::{create, time_to_live};
+pub(crate) use self::edit::{CHANGED, after_changes, with_new_windows, with_result};
 pub(crate) use self::end_note::EndNote;
 pub(crate) use self::forget::forget;
 pub(crate) use self::forget_steps::forget_steps;
 pub(crate) use self::list::list;
-pub(crate) use self::resolve::resolve;
+pub(crate) use self::reprocessing::store_steps;
+pub(crate) use self::resolve::{check_json, resolve};
+pub(crate) use self::scan::Scan;
 pub(crate) use self::show::show;
 pub(crate) use self::state::State;
 pub(crate) use self::step::{Step, ago};
+pub(crate) use self::waiting::has_expired_run;
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -136,7 +142,7 @@ pub(crate) fn noted_runs(record: &Record) -> Vec<RecordId> {
 fn may_be_parked(id: &RecordId, record: &Record, records: &Records, now: Moment) -> bool {
     let is_unmarked = record.status == Status::Completed && record.data.is_none() && !id.is_run();
     record.is_parked()
-        || (is_unmarked && age::age(id, record, records, now).is_some_and(|age| age.is_of_parking))
+        || (is_unmarked && age(id, record, records, now).is_some_and(|age| age.is_of_parking))
 }
 
 /// Returns a hint if the argument looks like the wrong kind of name, such as a key where a record

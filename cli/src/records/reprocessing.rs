@@ -9,7 +9,7 @@ use lambda_idempotency::internal::record_id::REDRIVE;
 use lambda_idempotency::internal::{Moment, Record, StepResults};
 
 use super::delete::has_met_a_change;
-use super::edit::{in_doubt, update_steps, with_result};
+use super::edit::{in_doubt, replace_steps, update_steps, with_result};
 use super::step::Step;
 use super::{ID, State, TOO_LATE};
 use crate::failure::{Failure, cannot};
@@ -19,6 +19,27 @@ use crate::record_id::RecordId;
 pub(super) struct Reprocessing {
     id: RecordId,
     record: Option<Record>,
+}
+
+/// Stores the steps of a record that had no reprocessing when it was read. Returns `false` if it has
+/// changed since then, or is parked and has one now.
+pub(crate) async fn store_steps(
+    client: &Client,
+    table: &str,
+    id: &RecordId,
+    record: &Record,
+    steps: &StepResults,
+) -> Result<bool, Failure> {
+    match id.reprocessing() {
+        Some(run_id) if record.is_parked() => {
+            let absent = Reprocessing {
+                id: run_id,
+                record: None,
+            };
+            absent.store(client, table, (id, record), steps, None).await
+        }
+        _ => replace_steps(client, table, id, record, steps).await,
+    }
 }
 
 impl Reprocessing {

@@ -101,7 +101,7 @@ pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
 }
 
 /// Fails unless a step could have saved this text.
-fn check_json(result: &str) -> Result<(), Failure> {
+pub(crate) fn check_json(result: &str) -> Result<(), Failure> {
     if result.len() > MAX_RESULT_BYTES {
         return Err(Failure::new(format!(
             "--result has {} bytes, but a step can save only {MAX_RESULT_BYTES}. Pass only the fields of the step's own type",

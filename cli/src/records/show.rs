@@ -1,5 +1,6 @@
-//! `show`: the records of some keys.
+//! `show`: the records of some keys, or the unfinished records of a consumer.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::SystemTime;
 
@@ -8,6 +9,7 @@ use lambda_idempotency::internal::{Moment, Record, Status, hashed_step_name};
 use serde_json::{Value, json};
 
 use super::age::{Age, age};
+use super::scan::Scan;
 use super::step::Step;
 use super::{
     EndNote, State, UNLISTED, calls, doubt, is_foreign, is_unreadable, may_be_parked, noted_runs,
@@ -41,13 +43,20 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
     let client = Clients::connect_for([&arguments.records.table])
         .await?
         .dynamodb;
-    let ids = record_ids(&client, &arguments.records, &arguments.keys).await?;
+    let ids = match &arguments.records.consumer {
+        Some(consumer) if arguments.unfinished => {
+            unfinished_ids(&client, &arguments.records.table, consumer).await?
+        }
+        _ => record_ids(&client, &arguments.records, &arguments.keys).await?,
+    };
+    // Several messages can share a `run`, whose record is printed only once.
+    let mut shown = BTreeSet::from_iter(ids.iter().cloned());
     let store = store(client.clone(), &arguments.records.table);
     let now = Moment::at(SystemTime::now());
     let mut exit = Exit::Clean;
     let mut records: Vec<(RecordId, Found)> = Vec::new();
     let mut failures = Vec::new();
-    for (id, key) in ids.iter().zip(&arguments.keys) {
+    for (position, id) in ids.iter().enumerate() {
         let record = match read(&store, id).await {
             Ok(record) => record,
             Err(Failure { sentence: why, .. }) => {
@@ -62,7 +71,8 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
                 "warning: {id} looks like one of your own items, not like an idempotency record: check --table"
             ));
         }
-        let doubt = doubt(key, &arguments.records);
+        let key = arguments.keys.get(position);
+        let doubt = key.and_then(|key| doubt(key, &arguments.records));
         let runs = read_all_runs(&store, id, record.as_ref()).await;
         let runs = runs
             .map_err(|why| failures.push(why.sentence))
@@ -88,17 +98,11 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             Some((_, Found::Nothing(Some(_)))) => Exit::Unchecked,
             _ => Exit::Wrong,
         });
-        // Several messages can share a `run`, whose record is printed only once.
-        let is_new =
-            |run: &RecordId| !ids.contains(run) && records.iter().all(|(shown, _)| shown != run);
-        let found = Vec::from_iter(
-            found
-                .into_iter()
-                .filter(|(other, _)| other == id || is_new(other)),
-        );
+        found.retain(|(other, _)| other == id || !shown.contains(other));
+        shown.extend(found.iter().map(|(other, _)| other.clone()));
         records.extend(found);
     }
-    if arguments.json && !records.is_empty() {
+    if arguments.json && (failures.is_empty() || !records.is_empty()) {
         let all = records
             .iter()
             .map(|(id, found)| json(id, found, now, &arguments.records));
@@ -114,6 +118,24 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
     } else {
         Err(Failure::new(failures.join("; ")))
     }
+}
+
+async fn unfinished_ids(
+    client: &Client,
+    table: &str,
+    consumer: &str,
+) -> Result<Vec<RecordId>, Failure> {
+    let scan = Scan::read(client, table, consumer).await?;
+    let unfinished = scan
+        .records()
+        .filter(|(id, record)| scan.is_unfinished(id, record));
+    let ids = Vec::from_iter(unfinished.map(|(id, _)| id.clone()));
+    tell(&format!(
+        "{} of {} records are unfinished",
+        ids.len(),
+        scan.records().len()
+    ));
+    Ok(ids)
 }
 
 /// Adds the work that a redrive has noted for this id and for the `run` call with the same key,

@@ -1,18 +1,17 @@
 //! The steps that a record lists, with their results, their times and their downstream keys.
 
 use std::fmt;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use lambda_idempotency::internal::record_id::downstream_key;
 use lambda_idempotency::internal::{Moment, Record, hashed_step_name};
 
 use super::{calls, is_unreadable, short};
+use crate::duration::format_time;
 use crate::record_id::RecordId;
 
 const UNKNOWN_KEY: &str = "unknown, because this `run` may use the keys of a parked record";
 const UNKNOWN_TIME: &str = "at an unknown time";
-/// The last second of the year 9999. RFC 3339 has no later time.
-const LAST_SECOND: u64 = 253_402_300_799;
 
 /// A step that an attempt has begun.
 pub(crate) struct Step<'a> {
@@ -23,7 +22,7 @@ pub(crate) struct Step<'a> {
     /// Whether an earlier version of the crate has stored that the call failed with a permanent error.
     pub(super) is_refused: bool,
     /// The time of the first call, in seconds since the epoch. Earlier versions have stored none.
-    pub(super) began: Option<u64>,
+    pub(crate) began: Option<u64>,
     /// The time of the last `resolve --call-again`.
     pub(crate) allowed_again: Option<u64>,
 }
@@ -47,7 +46,7 @@ impl<'a> Step<'a> {
         })
     }
 
-    pub(super) fn find(record: &'a Record, name: &str) -> Option<Self> {
+    pub(crate) fn find(record: &'a Record, name: &str) -> Option<Self> {
         Self::all(record).find(|step| step.name == name)
     }
 
@@ -56,17 +55,13 @@ impl<'a> Step<'a> {
     ///
     /// A reprocessing uses either its own downstream keys or those of the parked record. That depends
     /// on the state in which it has found the parked record, which neither record shows afterward.
-    pub(super) fn downstream_key(&self, id: &RecordId) -> Option<String> {
+    pub(crate) fn downstream_key(&self, id: &RecordId) -> Option<String> {
         (!id.may_reprocess()).then(|| downstream_key(id.as_str(), &self.name))
     }
 
     /// Returns the lines below the step's name, each as a caption and a value.
     pub(super) fn details(&self, id: &RecordId, now: Moment) -> Vec<(&'static str, String)> {
-        let time = |seconds: u64| {
-            let time = UNIX_EPOCH + Duration::from_secs(seconds.min(LAST_SECOND));
-            let time = humantime::format_rfc3339_seconds(time);
-            format!("{}, at {time}", ago(seconds, now))
-        };
+        let time = |seconds: u64| format!("{}, at {}", ago(seconds, now), format_time(seconds));
         let began = self.began.map_or(UNKNOWN_TIME.to_owned(), time);
         let key = self.downstream_key(id).unwrap_or(UNKNOWN_KEY.to_owned());
         let lines = [

@@ -6,6 +6,7 @@ use lambda_idempotency::internal::{Moment, Record};
 use super::{EndNote, State, TOO_LATE, doubt, has_work};
 use crate::args::Records;
 use crate::explain::Topic;
+use crate::failure::Failure;
 use crate::output::{Exit, tell};
 use crate::record_id::RecordId;
 
@@ -45,18 +46,16 @@ pub(super) async fn check_run(
     let Some(id) = message.run() else {
         return Exit::Clean;
     };
-    let has_expired = match runs.iter().find(|(other, _)| *other == id) {
-        Some((_, run)) => {
-            has_work(run) && matches!(State::of(run, now), State::Expired | State::DoneAndExpired)
+    let run = runs
+        .iter()
+        .find(|(other, _)| *other == id)
+        .map(|(_, run)| run);
+    let has_expired = match has_expired_run(client, table, &id, run, now).await {
+        Ok(has_expired) => has_expired,
+        Err(why) => {
+            tell(&format!("not checked: whether {id} had a record: {why}"));
+            return Exit::Unchecked;
         }
-        // DynamoDB may have deleted the record since a redrive has seen it.
-        None => match EndNote::read(client, table, &id).await {
-            Ok(note) => note.is_some(),
-            Err(why) => {
-                tell(&format!("not checked: whether {id} had a record: {why}"));
-                return Exit::Unchecked;
-            }
-        },
     };
     if has_expired {
         tell(&format!(
@@ -64,4 +63,21 @@ pub(super) async fn check_run(
         ));
     }
     Exit::Clean
+}
+
+/// Returns whether the `run` with this id has done work, and its `record` has expired or is gone.
+pub(crate) async fn has_expired_run(
+    client: &Client,
+    table: &str,
+    id: &RecordId,
+    record: Option<&Record>,
+    now: Moment,
+) -> Result<bool, Failure> {
+    Ok(match record {
+        Some(run) => {
+            has_work(run) && matches!(State::of(run, now), State::Expired | State::DoneAndExpired)
+        }
+        // DynamoDB may have deleted the record since a redrive has seen it.
+        None => EndNote::read(client, table, id).await?.is_some(),
+    })
 }

@@ -134,7 +134,7 @@ impl AttributeNames {
     }
 
     /// Reads an item as a record.
-    pub(super) fn read(&self, item: &Item) -> RecordView {
+    pub(crate) fn read(&self, item: &Item) -> RecordView {
         match self.record(item) {
             Ok(record) => RecordView::Record(record),
             Err(problem) => RecordView::Unreadable(problem.to_string()),

@@ -74,6 +74,12 @@ impl Client {
         }
     }
 
+    /// Makes a request that has no effect.
+    pub async fn ping(&self) -> Answer<()> {
+        let answer = self.bank.ping();
+        answer.map_err(|failure| format!("{failure:?}").into())
+    }
+
     /// The customer's balance covers one charge.
     pub async fn covers(&self, _amount: u64) -> std::io::Result<bool> {
         Ok(self.bank.paid_ids().is_empty())

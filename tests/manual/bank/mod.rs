@@ -88,6 +88,7 @@ struct Ledger {
     charges: Vec<StoredCharge>,
     requests: usize,
     fates: Vec<Fate>,
+    down_until: Option<SystemTime>,
 }
 
 #[derive(Clone)]
@@ -115,7 +116,20 @@ impl Bank {
         self.ledger().key_lifetime = Some(lifetime);
     }
 
+    /// Makes the bank answer each request for a charge, and each ping, with 503 for this long.
+    pub fn go_down_for(&self, duration: Duration) {
+        self.ledger().down_until = Some(self.clock.now() + duration);
+    }
+
+    fn ping(&self) -> Result<(), Failure> {
+        match self.ledger().down_until {
+            Some(end) if self.clock.now() < end => Err(Failure::Http(503)),
+            _ => Ok(()),
+        }
+    }
+
     fn create_charge(&self, key: &str, parameters: Parameters) -> Result<Charge, Failure> {
+        self.ping()?;
         let mut ledger = self.ledger();
         let fate = *ledger.fates.get(ledger.requests).unwrap_or(&Fate::Answered);
         ledger.requests += 1;

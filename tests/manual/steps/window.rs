@@ -77,3 +77,38 @@ async fn a_provider_that_forgets_after_an_hour_needs_a_shorter_window() -> Resul
     }
     Ok(())
 }
+
+/// The page's advice for outages: a harmless request comes first.
+async fn pay_if_up(bank: Bank, message: Message<Order>) -> Result<Transaction, HandlerError> {
+    bank.ping().await?;
+    pay(bank, message).await
+}
+
+#[tokio::test]
+async fn a_request_before_the_step_keeps_its_window_closed_over_a_weekend() -> Result<(), TestError>
+{
+    for (asks_first, on_monday, expected) in [
+        (true, Outcome::Completed, &[40][..]),
+        (false, Outcome::Failed, &[]),
+    ] {
+        let ((sandbox, _), order) = (start().await?, order(40));
+        let bank = bank::Bank::of(&sandbox);
+        let client = bank.client(Rules::CannotSearch);
+        let function = if asks_first {
+            with_steps(&sandbox, move |message| pay_if_up(client.clone(), message))?
+        } else {
+            service(sandbox.idempotency(), client)?
+        };
+        bank.go_down_for(60 * HOUR);
+        for _ in 0..5 {
+            let delivered = sandbox.deliver(&function, [&order]).await;
+            delivered.assert_all(Outcome::Failed);
+            sandbox.advance(13 * HOUR);
+        }
+        let redriven = sandbox.deliver(&function, [&order.sent_again()]).await;
+        redriven.assert_all(on_monday);
+        sandbox.deliver(&function, [&order.sent_again()]).await;
+        assert_eq!(charges(&sandbox), expected);
+    }
+    Ok(())
+}

@@ -10,7 +10,7 @@ use super::desk::Desk;
 use super::probes::block;
 use super::{PAID, Scene, body, call_again, one_shipped, resolve};
 use crate::bank::{Fate, Rules};
-use crate::support::{DAY, error};
+use crate::support::DAY;
 
 fn letter(name: &str, body: String) -> (String, String) {
     (name.to_owned(), body)
@@ -55,7 +55,7 @@ async fn a_correction_holds_up_only_its_own_order_until_it_is_deleted() {
         json!(["reserved", "confirmed"])
     );
 
-    desk.run("dead_letters delete m-correction")
+    desk.delete("m-correction")
         .expect(0, &["deleted: m-correction"]);
     assert_eq!(desk.visible(), ["m-first"]);
     let saved: Value =
@@ -92,39 +92,6 @@ async fn a_conflict_names_five_places_and_no_values() {
         json!({ "message_id": "m-a", "reason_code": "conflict", "reason": reason })
     );
     assert!(!format!("{told:?}").contains("secret"), "{told:?}");
-}
-
-#[tokio::test]
-async fn the_other_dead_letters_are_released_after_a_typo_and_after_an_error() {
-    let scene = Scene::start(Rules::All, &[]).await;
-    let desk = Desk::new(
-        &scene,
-        (10..22).map(|number| letter(&number.to_string(), body("o"))),
-    );
-    let all = desk.visible();
-    desk.run("dead_letters delete")
-        .expect(2, &["pass print, or delete"]);
-    desk.run("dead_letters print m-21 m-typo")
-        .expect(1, &[r#""MessageId":"m-21""#, "not found: m-typo"]);
-    assert_eq!(desk.visible(), all);
-
-    desk.queues
-        .lock()
-        .unwrap()
-        .faults
-        .insert("DeleteMessage", error("AccessDenied", "no"));
-    let told = desk.run("dead_letters delete m-10");
-    assert!(
-        told.code != 0 && told.errors.contains("AccessDenied"),
-        "{told:?}"
-    );
-    assert_eq!(desk.visible(), all);
-
-    fs::remove_file(desk.path("deleted-letters.json")).unwrap();
-    fs::create_dir(desk.path("deleted-letters.json")).unwrap();
-    desk.run("dead_letters delete m-10")
-        .expect(1, &["deleted-letters.json"]);
-    assert_eq!(desk.visible(), all, "a message that can't be saved stays");
 }
 
 #[tokio::test]

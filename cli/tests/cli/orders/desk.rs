@@ -1,4 +1,4 @@
-//! An operator's shell with the runbook's functions, next to a dead-letter queue that lasts between commands.
+//! An operator's shell, next to a dead-letter queue that lasts between commands.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,16 +13,12 @@ use crate::queues::Queues;
 use crate::redrive::message;
 use crate::support::{DAY, Endpoint, Told, told};
 
-/// Version 1 of the AWS CLI reads neither `AWS_REGION` nor, for SQS, `AWS_ENDPOINT_URL`.
-const SET_UP: &str = r#"
-    output() { echo "$AWS_ENDPOINT_URL/1/dead"; }
-    aws() { command aws --endpoint-url "$AWS_ENDPOINT_URL" --region "$AWS_REGION" "$@"; }
-"#;
+const SET_UP: &str = r#"output() { echo "$AWS_ENDPOINT_URL/1/dead"; }"#;
 
 pub(super) struct Desk {
     pub(super) scene: Scene,
     pub(super) queues: Arc<Mutex<Queues>>,
-    sqs: Endpoint,
+    pub(super) sqs: Endpoint,
     folder: PathBuf,
 }
 
@@ -52,19 +48,17 @@ impl Desk {
         }
     }
 
-    /// Runs a line in a shell into which the runbook's functions are pasted.
+    /// Runs a line in a shell that is set up as the runbook says.
     pub(super) fn run(&self, line: &str) -> Told {
-        let step_1 = block("**1. Show the unfinished");
-        let (unfinished, _) = step_1.rsplit_once('\n').unwrap();
-        let functions = [
-            "### Print or delete dead letters",
-            "### Finish many orders at once",
-        ]
-        .map(block);
-        let script = [SET_UP, unfinished, &functions[0], &functions[1], line].join("\n");
-        let mut shell = self.scene.shell(&self.sqs, &script);
+        let mut shell = self.scene.shell(&self.sqs, &format!("{SET_UP}\n{line}"));
         shell.current_dir(&self.folder);
         told(shell)
+    }
+
+    /// Deletes a dead letter as the runbook says.
+    pub(super) fn delete(&self, id: &str) -> Told {
+        let line = block("With `--delete`, it asks").replace("MESSAGE_ID", id);
+        self.run(&format!("{line} --yes"))
     }
 
     /// Runs the runbook's dry run, with further options.

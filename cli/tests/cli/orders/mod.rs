@@ -7,9 +7,10 @@ mod desk;
 #[path = "../../../../templates/orders/src/orders.rs"]
 mod handler;
 mod incidents;
-mod many;
+mod letters;
 mod parked;
 mod probes;
+mod reconcile;
 mod remedies;
 mod resolve;
 mod runs;

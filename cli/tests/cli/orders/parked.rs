@@ -12,6 +12,31 @@ use crate::support::{HOUR, LOST, error};
 
 const RUN: &str = "orders#%run#o-1#redrive";
 
+impl Scene {
+    /// Sends a sale to a handler that gives up once the bank has had more than these requests.
+    pub(super) async fn park(&self, key: &str, earlier_requests: usize) {
+        let scene = self.clone();
+        let handler = move |sale: Message<String, KinesisRecord>| {
+            let scene = scene.clone();
+            async move {
+                if scene.bank.requests() == earlier_requests {
+                    let _ = sell(&scene.shop().provider, sale.attempt(), "o-1").await?;
+                }
+                Err::<(), _>(HandlerError::permanent("unknown currency"))
+            }
+        };
+        let service = self.shop().idempotency.kinesis(handler);
+        let service = service.key_by(String::clone).park_permanent("parked");
+        let mut stream = Stream::kinesis("sales", self.sandbox.clock());
+        stream.put("north", &key);
+        let function = async |event: Value, context| {
+            let event: StreamEvent = serde_json::from_str(&event.to_string())?;
+            Ok::<_, TestError>(json!(service.process(event, &context).await?))
+        };
+        stream.drain(&self.sandbox, function).await;
+    }
+}
+
 /// A sale that was charged as `ch_42` three days ago, and then parked.
 #[derive(Clone)]
 struct Parked {
@@ -41,27 +66,8 @@ impl Parked {
         parked
     }
 
-    /// Sends the sale to a handler that gives up after its first request for a charge.
     async fn send(&self) {
-        let (scene, sandbox) = (self.scene.clone(), &self.scene.sandbox);
-        let handler = move |sale: Message<String, KinesisRecord>| {
-            let scene = scene.clone();
-            async move {
-                if scene.bank.requests() == 0 {
-                    let _ = sell(&scene.shop().provider, sale.attempt(), "o-1").await?;
-                }
-                Err::<(), _>(HandlerError::permanent("unknown currency"))
-            }
-        };
-        let service = self.scene.shop().idempotency.kinesis(handler);
-        let service = service.key_by(String::clone).park_permanent("parked");
-        let mut stream = Stream::kinesis("sales", sandbox.clock());
-        stream.put("north", &self.key);
-        let function = async |event: Value, context| {
-            let event: StreamEvent = serde_json::from_str(&event.to_string())?;
-            Ok::<_, TestError>(json!(service.process(event, &context).await?))
-        };
-        stream.drain(sandbox, function).await;
+        self.scene.park(&self.key, 0).await;
     }
 
     async fn sell(&self, attempt: Attempt) -> Result<Transaction, HandlerError> {

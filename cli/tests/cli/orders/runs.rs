@@ -217,7 +217,7 @@ async fn a_corrected_order_whose_record_lists_only_a_run_is_finished_with_a_copi
             "fail         hold  m-correction",
         ],
     );
-    desk.run("dead_letters delete m-correction").expect(0, &[]);
+    desk.delete("m-correction").expect(0, &[]);
 
     let paid_run = "orders#%run#invoice-o-0";
     scene

@@ -77,7 +77,7 @@ async fn the_hash_in_an_error_leads_to_the_name_and_the_time_of_its_step() {
         began.duration_since(UNIX_EPOCH).unwrap().as_secs()
     );
 
-    let time = humantime::format_rfc3339_seconds(began);
+    let time = format!("{:.0}", jiff::Timestamp::try_from(began).unwrap());
     let lines = [
         format!("effect)\n             name in errors  {hash}\n"),
         format!("began           3 d 0 h ago, at {time}\n"),

@@ -1,0 +1,195 @@
+//! Reads the provider's export of its charges, which is a CSV file.
+//!
+//! The file is read as bytes, because only a few of its cells have to be text.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::path::Path;
+
+use csv::{ByteRecord, ReaderBuilder, Trim};
+
+use crate::failure::Failure;
+
+/// The columns that each export must have.
+const REQUIRED_COLUMNS: [&str; 4] = ["id", "amount", "amount_refunded", "status"];
+
+/// How many digits of a downstream key a reference must have.
+const KEY_DIGITS: usize = 32;
+
+pub(super) struct Export {
+    pub(super) columns: Columns,
+    /// The rows of each charge, which have the same id. Identical rows count once.
+    charges: Vec<Vec<Row>>,
+}
+
+/// The headers of the file, and those that `--column` has given other names.
+pub(super) struct Columns {
+    headers: Vec<String>,
+    renamed: HashMap<String, String>,
+}
+
+pub(super) struct Row {
+    cells: ByteRecord,
+    /// The digits of the amount, if there are any.
+    pub(super) amount: Option<u64>,
+    /// Whether the row has the status of `--paid`, and an amount that is not negative.
+    pub(super) is_paid: bool,
+    is_unrefunded: bool,
+    status: usize,
+}
+
+impl Export {
+    pub(super) fn read(
+        path: &Path,
+        delimiter: u8,
+        renamed: &[(String, String)],
+        paid_status: &str,
+    ) -> Result<Self, Failure> {
+        let unreadable = |error: csv::Error| {
+            let advice = match error.kind() {
+                csv::ErrorKind::UnequalLengths { .. } => {
+                    ". Check --delimiter and the quotes there, or export the file again"
+                }
+                _ => "",
+            };
+            Failure::new(format!("can't read {}: {error}{advice}", path.display()))
+        };
+        let mut builder = ReaderBuilder::new();
+        builder.delimiter(delimiter).trim(Trim::All);
+        let mut reader = builder.from_path(path).map_err(unreadable)?;
+        let headers = reader.byte_headers().map_err(unreadable)?.iter();
+        let columns = Columns {
+            headers: headers
+                .map(|header| String::from_utf8_lossy(header).into_owned())
+                .collect(),
+            renamed: renamed
+                .iter()
+                .map(|(name, header)| (normalize(name), header.clone()))
+                .collect(),
+        };
+        if let Some(name) = columns
+            .renamed
+            .keys()
+            .find(|name| !REQUIRED_COLUMNS.contains(&name.as_str()))
+        {
+            return Err(Failure::new(format!(
+                "--column can name only {REQUIRED_COLUMNS:?}, and not {name:?}"
+            )));
+        }
+        let [id, amount, refunded, status] = REQUIRED_COLUMNS.map(|name| columns.find(name));
+        let [id, amount, refunded, status] = [id?, amount?, refunded?, status?];
+
+        let mut charges: BTreeMap<Vec<u8>, Vec<Row>> = BTreeMap::new();
+        let mut seen = HashSet::new();
+        for cells in reader.into_byte_records() {
+            let cells = cells.map_err(unreadable)?;
+            let lengths = Vec::from_iter(cells.iter().map(<[u8]>::len));
+            // A spreadsheet can add rows of empty cells.
+            if cells.as_slice().is_empty() || !seen.insert((cells.as_slice().to_vec(), lengths)) {
+                continue;
+            }
+            let cell = |column: usize| cells.get(column).unwrap_or_default();
+            if cell(id).is_empty() {
+                let line = cells.position().map_or(0, csv::Position::line);
+                return Err(Failure::new(format!(
+                    "line {line} of {} has no id. If it is not a charge, delete that line",
+                    path.display()
+                )));
+            }
+            let has_paid_status = cell(status).eq_ignore_ascii_case(paid_status.trim().as_bytes());
+            charges.entry(cell(id).to_vec()).or_default().push(Row {
+                amount: digits(cell(amount)),
+                is_paid: has_paid_status && !is_negative(cell(amount)),
+                is_unrefunded: digits(cell(refunded)) == Some(0),
+                status,
+                cells,
+            });
+        }
+        Ok(Self {
+            columns,
+            charges: charges.into_values().collect(),
+        })
+    }
+
+    /// Returns the rows of each id.
+    pub(super) fn charges(&self) -> &[Vec<Row>] {
+        &self.charges
+    }
+
+    pub(super) fn rows_by_status(&self) -> BTreeMap<String, usize> {
+        let mut counts = BTreeMap::new();
+        for row in self.charges.iter().flatten() {
+            let status = String::from_utf8_lossy(row.cell(row.status));
+            *counts.entry(status.into_owned()).or_default() += 1;
+        }
+        counts
+    }
+}
+
+impl Columns {
+    /// Returns the position of a column. Case does not matter, and a space equals an underscore.
+    pub(super) fn find(&self, name: &str) -> Result<usize, Failure> {
+        let wanted = self
+            .renamed
+            .get(&normalize(name))
+            .map_or(name, String::as_str);
+        let mut positions = Vec::new();
+        for (position, header) in self.headers.iter().enumerate() {
+            if normalize(header) == normalize(wanted) {
+                positions.push(position);
+            }
+        }
+        let (problem, advice) = match positions[..] {
+            [position] => return Ok(position),
+            [] if self.headers.len() == 1 => ("no column", "The first line must hold the headers, in UTF-8. If they have another separator, pass --delimiter".to_owned()),
+            [] if REQUIRED_COLUMNS.contains(&name) => ("no column", format!("If it has another header, pass --column {name}=HEADER")),
+            [] => ("no column", "Correct its name in --result".to_owned()),
+            _ => ("several columns", "Rename or delete the others".to_owned()),
+        };
+        Err(Failure::new(format!(
+            "the export has {problem} {wanted:?}. Its headers are {:?}. {advice}",
+            self.headers
+        )))
+    }
+}
+
+impl Row {
+    pub(super) fn cell(&self, column: usize) -> &[u8] {
+        self.cells.get(column).unwrap_or_default()
+    }
+
+    pub(super) fn is_paid_and_unrefunded(&self) -> bool {
+        self.is_paid && self.is_unrefunded
+    }
+
+    /// Returns each sequence of 32 hexadecimal digits in any cell, as a number.
+    pub(super) fn possible_keys(&self) -> impl Iterator<Item = u128> {
+        let sequences = self
+            .cells
+            .iter()
+            .flat_map(|cell| cell.split(|byte| !byte.is_ascii_hexdigit()));
+        sequences
+            .flat_map(|digits| digits.windows(KEY_DIGITS))
+            .filter_map(key_prefix)
+    }
+}
+
+/// Returns the first 32 digits of a downstream key as a number.
+pub(super) fn key_prefix(key: &[u8]) -> Option<u128> {
+    u128::from_str_radix(str::from_utf8(key.get(..KEY_DIGITS)?).ok()?, 16).ok()
+}
+
+pub(super) fn normalize(header: &str) -> String {
+    header.trim().to_lowercase().replace(' ', "_")
+}
+
+/// Reads an amount as its digits, so that `9.00` and `9,00` are 900.
+fn digits(cell: &[u8]) -> Option<u64> {
+    let digits = cell.iter().filter(|byte| byte.is_ascii_digit());
+    String::from_iter(digits.map(|&digit| char::from(digit)))
+        .parse()
+        .ok()
+}
+
+fn is_negative(cell: &[u8]) -> bool {
+    String::from_utf8_lossy(cell).contains(['-', '\u{2212}', '\u{2013}', '(', ')'])
+}

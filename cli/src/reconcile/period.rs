@@ -1,0 +1,132 @@
+//! Lets the table prove which time the export covers.
+//!
+//! A *witness* is a completed record whose saved result is reproduced by one of its own paid rows. Its
+//! charge was made after its step began, and before the record was written. So the export covers the
+//! time from the earliest write of a witness to the latest beginning of one, unless it has a gap.
+
+use std::fmt;
+use std::ops::RangeInclusive;
+
+use super::ledger::Entry;
+use super::template::Template;
+use crate::duration::format_time;
+use crate::records::State;
+
+/// The seconds that the quickest witness can plausibly take from its step to its commit. Any other time
+/// shows that the assumed retention is wrong.
+const QUICKEST_WITNESS: RangeInclusive<i128> = -60..=15 * 60;
+
+/// The time that the export covers, in seconds since the epoch.
+pub(super) struct Period {
+    pub(super) start: u64,
+    pub(super) end: u64,
+}
+
+impl Period {
+    /// The error says why the export can't be trusted.
+    pub(super) fn prove(entries: &[Entry<'_>], template: &Template) -> Result<Self, String> {
+        let period = Self::from_witnesses(entries, template)?;
+        period.check_results(entries, template)?;
+        Ok(period)
+    }
+
+    /// Times have whole seconds, so neither bound is inside.
+    pub(super) fn contains(&self, time: u64) -> bool {
+        self.start < time && time < self.end
+    }
+
+    fn from_witnesses(entries: &[Entry<'_>], template: &Template) -> Result<Self, String> {
+        let is_witness = |entry: &&Entry<'_>| {
+            matches!(entry.state, State::Completed | State::DoneAndExpired)
+                && entry.began().is_some()
+                && entry.rows_with_result(template).any(|row| row.is_paid)
+        };
+        let witnesses = Vec::from_iter(entries.iter().filter(is_witness));
+        if witnesses.is_empty() {
+            return Err(why_no_witness(entries, template).to_owned());
+        }
+        let times: Vec<(u64, u64)> = witnesses
+            .iter()
+            .filter_map(|entry| entry.began().zip(entry.written))
+            .collect();
+        let durations = times
+            .iter()
+            .map(|&(began, written)| i128::from(written) - i128::from(began));
+        if !durations
+            .min()
+            .is_some_and(|quickest| QUICKEST_WITNESS.contains(&quickest))
+        {
+            return Err(
+                "the paid records do not fit the assumed retention, so their ages are unknown. Pass the retention that the function has written them with, as in --retention 7d".to_owned(),
+            );
+        }
+        let start = times.iter().map(|&(_, written)| written).min();
+        let end = times.iter().map(|&(began, _)| began).max();
+        match start.zip(end) {
+            Some((start, end)) if start < end => Ok(Self { start, end }),
+            _ => Err(
+                "the paid orders in the export span no period. Export all charges from before the outage until now, once an order has been paid after it".to_owned(),
+            ),
+        }
+    }
+
+    /// Looks for a gap or a filter in the export.
+    fn check_results(&self, entries: &[Entry<'_>], template: &Template) -> Result<(), String> {
+        let mut missing = Vec::new();
+        let mut others = Vec::new();
+        for entry in entries.iter().filter(|entry| !entry.id.may_reprocess()) {
+            if entry.began().is_some_and(|began| self.contains(began))
+                && let Some(result) = entry.result()
+            {
+                if !template.has_shape(&result) {
+                    others.push(entry);
+                } else if entry.rows_with_result(template).next().is_none() {
+                    missing.push(entry);
+                }
+            }
+        }
+        if let Some(first) = missing.first() {
+            return Err(format!(
+                "the export has no row that gives the saved result of {} orders from {self}, such as {}. Export all charges again, without a filter, and do not edit the file",
+                missing.len(),
+                first.id
+            ));
+        }
+        match others.first() {
+            Some(first) if others.iter().all(|entry| entry.rows.is_empty()) => Err(format!(
+                "the export has no row for any of the {} orders with another kind of result, such as {}, so it may be filtered by status. Export the charges of all statuses",
+                others.len(),
+                first.id
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl fmt::Display for Period {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} to {}",
+            format_time(self.start),
+            format_time(self.end)
+        )
+    }
+}
+
+/// Names the first thing that keeps every record from being a witness.
+fn why_no_witness(entries: &[Entry<'_>], template: &Template) -> &'static str {
+    let completed = || entries.iter().filter(|entry| !entry.is_unfinished);
+    let rows = || completed().flat_map(|entry| &entry.rows);
+    if completed().next().is_none() {
+        "no completed record has this step. Check --step and --consumer"
+    } else if rows().next().is_none() {
+        "no row has the downstream key of a completed order. The export must be that of this stack's account, begin before the outage, and have a column with at least the first 32 digits of each key"
+    } else if !rows().any(|row| row.is_paid) {
+        "no row of a completed order has the status of --paid. Pass the status that the export gives a successful charge"
+    } else if completed().all(|entry| entry.rows_with_result(template).next().is_none()) {
+        "--result makes no completed order's saved result of that order's row. Compare it with a result in `show`, and check that the export is that of this stack's account, and that no spreadsheet has changed its ids or amounts"
+    } else {
+        "no completed order with a paid row shows when its step began, because an earlier version has written the records"
+    }
+}

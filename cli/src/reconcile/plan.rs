@@ -1,0 +1,127 @@
+//! The plan of `reconcile`, as text and as JSON.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use serde_json::{Value, json};
+
+use super::decision::Action;
+use super::ledger::Entry;
+use super::period::Period;
+use crate::records::PROCEDURE;
+use crate::visible::Lines;
+
+pub(super) struct Plan<'a> {
+    pub(super) period: Period,
+    pub(super) rows_by_status: BTreeMap<String, usize>,
+    /// In the order in which the changes are made.
+    decisions: Vec<Decision<'a>>,
+}
+
+pub(super) struct Decision<'a> {
+    pub(super) entry: &'a Entry<'a>,
+    pub(super) action: Action,
+    /// Whether this run has changed the record.
+    pub(super) is_applied: bool,
+}
+
+impl<'a> Plan<'a> {
+    pub(super) fn new(
+        period: Period,
+        rows_by_status: BTreeMap<String, usize>,
+        mut decisions: Vec<Decision<'a>>,
+    ) -> Self {
+        // The results come first, so that an interrupted run has allowed as few calls as possible. What
+        // needs the operator comes last, where it stays on the screen.
+        decisions.sort_by_key(|decision| match decision.action {
+            Action::Store(_) => 0,
+            Action::CallAgain => 1,
+            Action::Ready => 2,
+            Action::ByHand(_) => 3,
+            Action::PaidTwice => 4,
+        });
+        Self {
+            period,
+            rows_by_status,
+            decisions,
+        }
+    }
+
+    pub(super) fn changes(&mut self) -> impl Iterator<Item = &mut Decision<'a>> {
+        let decisions = self.decisions.iter_mut();
+        decisions.filter(|decision| matches!(decision.action, Action::Store(_) | Action::CallAgain))
+    }
+
+    pub(super) fn needs_operator(&self) -> bool {
+        let mut actions = self.decisions.iter().map(|decision| &decision.action);
+        actions.any(|action| matches!(action, Action::ByHand(_) | Action::PaidTwice))
+    }
+
+    pub(super) fn text(&self) -> String {
+        let mut text = Lines::default();
+        let statuses = self
+            .rows_by_status
+            .iter()
+            .map(|(status, rows)| format!("{rows} {status:?}"));
+        let _ = writeln!(text, "period      {}", self.period);
+        let _ = writeln!(text, "rows        {}", Vec::from_iter(statuses).join(", "));
+        for Decision { entry, action, .. } in &self.decisions {
+            let detail = match action {
+                Action::Store(detail) | Action::ByHand(detail) => format!(": {detail}"),
+                Action::PaidTwice => {
+                    ": refund the other charge. More: docs/operating.md#if-it-is-too-late"
+                        .to_owned()
+                }
+                Action::CallAgain | Action::Ready => String::new(),
+            };
+            let _ = writeln!(text, "{:<11} {}{detail}", action.name(), entry.id);
+        }
+        let groups = self
+            .decisions
+            .chunk_by(|first, next| first.action.name() == next.action.name());
+        let counts = groups
+            .filter_map(|group| Some(format!("{} {}", group.len(), group.first()?.action.name())));
+        let counts = Vec::from_iter(counts).join(", ");
+        let counts = if counts.is_empty() {
+            "no record is in doubt"
+        } else {
+            &counts
+        };
+        let _ = writeln!(text, "plan        {counts}");
+        if self.needs_operator() {
+            let _ = writeln!(
+                text,
+                "Deal with the records that are `by hand` or `paid twice` before you redrive. More: {PROCEDURE}"
+            );
+        }
+        text.0
+    }
+
+    pub(super) fn json(&self) -> Value {
+        let records = self.decisions.iter().map(
+            |Decision {
+                 entry,
+                 action,
+                 is_applied,
+             }| {
+                let (result, reason) = match action {
+                    Action::Store(result) => (Some(result), None),
+                    Action::ByHand(reason) => (None, Some(reason)),
+                    Action::CallAgain | Action::Ready | Action::PaidTwice => (None, None),
+                };
+                json!({
+                    "record_id": entry.id.as_str(),
+                    "action": action.name(),
+                    "result": result,
+                    "reason": reason,
+                    "applied": is_applied,
+                })
+            },
+        );
+        json!({
+            "period": { "start": self.period.start, "end": self.period.end },
+            "rows_by_status": self.rows_by_status,
+            "records": Value::from_iter(records),
+        })
+    }
+}

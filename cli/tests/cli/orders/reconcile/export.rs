@@ -1,0 +1,69 @@
+//! How `reconcile` reads the provider's file.
+
+use super::outage::{Outage, Row, csv};
+
+const PLAN: &str = "plan        1 store, 1 call again\n";
+
+#[tokio::test]
+async fn other_headers_and_separators_are_named_by_options() {
+    let outage = Outage::between_two_orders(2).await;
+    let file = csv(&outage.rows).replacen("id,", "Payment ID,", 1);
+    let headers = r#"["Payment ID", "Reference", "Amount", "Amount Refunded", "Status", "Note"]"#;
+    let told = outage.reconcile_file(&file, 3, "--dry-run");
+    told.expect(2, &[headers, "--column id=HEADER"]);
+
+    let options = "--dry-run --column 'id=Payment ID'";
+    for (separator, name) in [(";", "';'"), ("\t", "tab")] {
+        let file = file.replace(',', separator);
+        let told = outage.reconcile_file(&file, 3, options);
+        told.expect(2, &["--delimiter"]);
+        let told = outage.reconcile_file(&file, 3, &format!("{options} --delimiter {name}"));
+        told.expect(0, &[PLAN]);
+    }
+}
+
+#[tokio::test]
+async fn an_unclosed_quote_is_stopped_by_the_count() {
+    let mut outage = Outage::between_two_orders(2).await;
+    // The quote swallows the only charge of a stuck order, and the witnesses come before it.
+    outage.rows.swap(1, 2);
+    outage.rows[1].note = "\"5 inch".to_owned();
+    let file = csv(&outage.rows).replace("\"9.00\"", "9.00");
+    let told = outage.reconcile_file(&file, 3, "--dry-run");
+    assert!(!told.errors.contains(" 2 "), "the file's count: {told:?}");
+    let command = |yes: &str| outage.reconcile_file(&file, 3, yes);
+    outage.expect_no_change(command, 1, "unclosed quote").await;
+}
+
+#[tokio::test]
+async fn a_row_that_may_not_be_money_in_the_bank_is_left_to_the_operator() {
+    let outage = Outage::between_two_orders(2).await;
+    let edits: [fn(&mut Row); 6] = [
+        |row| row.amount = "-9.00",
+        |row| row.amount = "(9.00)",
+        |row| row.amount = "",
+        |row| row.refunded = "",
+        |row| row.refunded = "n/a",
+        |row| row.status = "Disputed",
+    ];
+    for edit in edits {
+        let mut rows = outage.rows.clone();
+        edit(&mut rows[1]);
+        assert_eq!(outage.plan(&rows), "1 by hand, 1 call again");
+    }
+
+    // A refund in a row of its own has the charge's id, but no reference.
+    let mut refund = outage.rows[1].clone();
+    refund.reference.clear();
+    refund.status = "Refunded";
+    let rows = [&outage.rows[..], &[refund]].concat();
+    assert_eq!(outage.plan(&rows), "1 by hand, 1 call again");
+}
+
+#[tokio::test]
+async fn a_row_with_two_keys_settles_neither_order() {
+    let outage = Outage::between_two_orders(11).await;
+    let mut rows = outage.rows.clone();
+    rows[1].note = rows.remove(2).reference;
+    assert_eq!(outage.plan(&rows), "2 by hand, 9 call again");
+}

@@ -1,0 +1,7 @@
+//! `reconcile` after an outage of the provider.
+
+mod export;
+mod outage;
+mod records;
+mod runbook;
+mod situations;
