@@ -44,17 +44,10 @@ impl Export {
         renamed: &[(String, String)],
         paid_status: &str,
     ) -> Result<Self, Failure> {
-        let unreadable = |error: csv::Error| {
-            let advice = match error.kind() {
-                csv::ErrorKind::UnequalLengths { .. } => {
-                    ". Check --delimiter and the quotes there, or export the file again"
-                }
-                _ => "",
-            };
-            Failure::new(format!("can't read {}: {error}{advice}", path.display()))
-        };
+        let unreadable =
+            |error: csv::Error| Failure::new(format!("can't read {}: {error}", path.display()));
         let mut builder = ReaderBuilder::new();
-        builder.delimiter(delimiter).trim(Trim::All);
+        builder.delimiter(delimiter).trim(Trim::All).flexible(true);
         let mut reader = builder.from_path(path).map_err(unreadable)?;
         let headers = reader.byte_headers().map_err(unreadable)?.iter();
         let columns = Columns {
@@ -83,17 +76,24 @@ impl Export {
         for cells in reader.into_byte_records() {
             let cells = cells.map_err(unreadable)?;
             let lengths = Vec::from_iter(cells.iter().map(<[u8]>::len));
-            // A spreadsheet can add rows of empty cells.
+            // A spreadsheet can add rows of empty cells, and an editor lines of spaces.
             if cells.as_slice().is_empty() || !seen.insert((cells.as_slice().to_vec(), lengths)) {
                 continue;
             }
             let cell = |column: usize| cells.get(column).unwrap_or_default();
-            if cell(id).is_empty() {
+            let bad_line = |problem: &str| {
                 let line = cells.position().map_or(0, csv::Position::line);
-                return Err(Failure::new(format!(
-                    "line {line} of {} has no id. If it is not a charge, delete that line",
-                    path.display()
-                )));
+                Failure::new(format!("line {line} of {} {problem}", path.display()))
+            };
+            if cells.len() != columns.headers.len() {
+                return Err(bad_line(
+                    "does not have one cell for each header. Check its separators and quotes, or export the file again",
+                ));
+            }
+            if cell(id).is_empty() {
+                return Err(bad_line(
+                    "has no id. If it is not a charge, delete that line",
+                ));
             }
             let has_paid_status = cell(status).eq_ignore_ascii_case(paid_status.trim().as_bytes());
             charges.entry(cell(id).to_vec()).or_default().push(Row {
@@ -141,7 +141,7 @@ impl Columns {
         let (problem, advice) = match positions[..] {
             [position] => return Ok(position),
             [] if self.headers.len() == 1 => ("no column", "The first line must hold the headers, in UTF-8. If they have another separator, pass --delimiter".to_owned()),
-            [] if REQUIRED_COLUMNS.contains(&name) => ("no column", format!("If it has another header, pass --column {name}=HEADER")),
+            [] if REQUIRED_COLUMNS.contains(&name) => ("no column", format!("The first line must hold the headers. If the column has another header, pass --column {name}=HEADER")),
             [] => ("no column", "Correct its name in --result".to_owned()),
             _ => ("several columns", "Rename or delete the others".to_owned()),
         };

@@ -67,3 +67,16 @@ async fn a_row_with_two_keys_settles_neither_order() {
     rows[1].note = rows.remove(2).reference;
     assert_eq!(outage.plan(&rows), "2 by hand, 9 call again");
 }
+
+#[tokio::test]
+async fn blank_lines_are_ignored_but_a_shifted_row_is_refused() {
+    let outage = Outage::between_two_orders(2).await;
+    let file = csv(&outage.rows);
+    let told = outage.reconcile_file(&format!("{file}\n  \n,,,,,\n"), 3, "--dry-run");
+    told.expect(0, &[PLAN]);
+    let told = outage.reconcile_file(&file.replace("\"9.00\"", "9,00"), 3, "--dry-run");
+    told.expect(
+        2,
+        &["line 2 of payments.csv does not have one cell for each header"],
+    );
+}
