@@ -105,7 +105,7 @@ async fn handle(
     let charge = |key| provider.call("charge", key, Charge { amount });
     match change {
         Change::RemovedStep => {}
-        Change::RenamedStep => drop(message.step("pay", charge).await?),
+        Change::RenamedStep => _ = message.step("pay", charge).await?,
         Change::OtherWindow => {
             let step = message.step("charge", charge);
             step.repeat_within(Duration::from_hours(2)).await?;
@@ -120,7 +120,7 @@ async fn handle(
             let charge = async |key| charge(key).await.map(|_| ChargeWith { amount, currency });
             message.step("charge", charge).await?;
         }
-        _ => drop(message.step("charge", charge).await?),
+        _ => _ = message.step("charge", charge).await?,
     }
     if change != Change::ReorderedSteps {
         step("mail").await?;
