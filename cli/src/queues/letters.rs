@@ -85,9 +85,10 @@ async fn delete(
     arguments: &Letters,
 ) -> Result<(), Failure> {
     tell(
-        "never delete the body that has made a call, because only it can close its order. More: docs/operating.md#print-or-delete-dead-letters",
+        "make sure that none of these bodies has made a call, because only that body can close its order. More: docs/operating.md#print-or-delete-dead-letters",
     );
     if arguments.dry_run {
+        tell("these messages would be deleted");
         return Ok(());
     }
     if !arguments.yes {

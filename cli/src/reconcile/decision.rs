@@ -109,7 +109,7 @@ impl Evidence<'_> {
             );
         }
         if !self.period.contains(began) || !self.period.contains(written) {
-            return Err("its last attempt is not within the period, so export again once a later order is paid".to_owned());
+            return Err("its last attempt is not within the period, so export again, up to an order that was paid after that attempt".to_owned());
         }
         Ok(step)
     }
@@ -122,7 +122,10 @@ impl Evidence<'_> {
             (rows, _) => return Err(format!("it has {} rows", rows.len())),
         };
         if !row.is_paid {
-            return Err("its charge is not paid".to_owned());
+            return Err(format!(
+                "its charge has the status {:?}, or a negative amount",
+                row.status()
+            ));
         }
         if !row.is_paid_and_unrefunded() {
             return Err(
@@ -150,7 +153,7 @@ impl Evidence<'_> {
         match amounts.iter().find(|amount| **amount != Some(charged)) {
             None => Ok(Action::Store(result)),
             Some(Some(_)) => {
-                Err("it is paid, but a dead letter has a different amount than its row".to_owned())
+                Err("it is paid, but a dead letter has a different amount than its row. If the order was corrected, follow docs/operating.md#a-body-was-corrected-after-a-call".to_owned())
             }
             Some(None) => {
                 Err("it is paid, but a dead letter has no JSON integer at --amount".to_owned())

@@ -90,9 +90,10 @@ impl Export {
                     "does not have one cell for each header. Check its separators and quotes, or export the file again",
                 ));
             }
-            if cell(id).is_empty() {
+            // A line with a total would count as a charge, and could hide a missing one from `--count`.
+            if cell(id).is_empty() || cell(status).is_empty() {
                 return Err(bad_line(
-                    "has no id. If it is not a charge, delete that line",
+                    "has no id or no status. If it is not a charge, delete that line",
                 ));
             }
             let has_paid_status = cell(status).eq_ignore_ascii_case(paid_status.trim().as_bytes());
@@ -118,8 +119,7 @@ impl Export {
     pub(super) fn rows_by_status(&self) -> BTreeMap<String, usize> {
         let mut counts = BTreeMap::new();
         for row in self.charges.iter().flatten() {
-            let status = String::from_utf8_lossy(row.cell(row.status));
-            *counts.entry(status.into_owned()).or_default() += 1;
+            *counts.entry(row.status()).or_default() += 1;
         }
         counts
     }
@@ -141,7 +141,7 @@ impl Columns {
         let (problem, advice) = match positions[..] {
             [position] => return Ok(position),
             [] if self.headers.len() == 1 => ("no column", "The first line must hold the headers, in UTF-8. If they have another separator, pass --delimiter".to_owned()),
-            [] if REQUIRED_COLUMNS.contains(&name) => ("no column", format!("The first line must hold the headers. If the column has another header, pass --column {name}=HEADER")),
+            [] if REQUIRED_COLUMNS.contains(&name) => ("no column", format!("The first line must hold the headers, in UTF-8. If the column has another header, pass --column {name}=HEADER")),
             [] => ("no column", "Correct its name in --result".to_owned()),
             _ => ("several columns", "Rename or delete the others".to_owned()),
         };
@@ -155,6 +155,10 @@ impl Columns {
 impl Row {
     pub(super) fn cell(&self, column: usize) -> &[u8] {
         self.cells.get(column).unwrap_or_default()
+    }
+
+    pub(super) fn status(&self) -> String {
+        String::from_utf8_lossy(self.cell(self.status)).into_owned()
     }
 
     pub(super) fn is_paid_and_unrefunded(&self) -> bool {

@@ -80,3 +80,13 @@ async fn blank_lines_are_ignored_but_a_shifted_row_is_refused() {
         &["line 2 of payments.csv does not have one cell for each header"],
     );
 }
+
+#[tokio::test]
+async fn a_line_with_a_total_does_not_make_up_for_a_missing_charge() {
+    let mut outage = Outage::between_two_orders(2).await;
+    outage.rows.remove(1);
+    let file = format!("{}Total,,27.00,0.00,,\n", csv(&outage.rows));
+    let command = |yes: &str| outage.reconcile_file(&file, 3, yes);
+    let reason = "line 4 of payments.csv has no id or no status";
+    outage.expect_no_change(command, 2, reason).await;
+}

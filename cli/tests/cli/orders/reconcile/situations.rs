@@ -15,7 +15,7 @@ const ONE_MORE_BY_HAND: &str = "7 by hand, 102 call again, 11 store";
 
 const GAP: &str = "the export has no row that gives the saved result";
 const NO_KEYS: &str = "no row has the downstream key of a completed order";
-const NO_RESULTS: &str = "--result makes no completed order's saved result";
+const NO_RESULTS: &str = "no completed order has the result that --result gives";
 
 #[derive(Clone, Copy, PartialEq)]
 enum Weekend {
