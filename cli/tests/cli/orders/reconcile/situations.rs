@@ -248,5 +248,5 @@ async fn an_order_that_is_not_a_clear_case_is_left_to_the_operator() {
 
 async fn time_out(attempt: &Attempt, step: &str) -> Result<(), HandlerError> {
     let call = |_| async { Err::<(), _>("timeout") };
-    Ok(attempt.step(step.to_owned(), call).await?)
+    attempt.step(step.to_owned(), call).await
 }
