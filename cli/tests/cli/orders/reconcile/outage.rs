@@ -33,7 +33,7 @@ pub(super) struct Row {
     pub(super) order: String,
 }
 
-/// What becomes of an attempt's request for a charge.
+/// The result of an attempt's request for a charge.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Answer {
     Paid,
