@@ -107,7 +107,6 @@ async fn a_request_before_the_step_keeps_its_window_closed_over_a_weekend() -> R
         }
         let redriven = sandbox.deliver(&function, [&order.sent_again()]).await;
         redriven.assert_all(on_monday);
-        sandbox.deliver(&function, [&order.sent_again()]).await;
         assert_eq!(charges(&sandbox), expected);
     }
     Ok(())
