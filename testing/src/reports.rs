@@ -31,7 +31,7 @@ pub struct Reported {
     pub repeated_calls: u32,
     /// How often the message has run again in this delivery, because it had lost a race.
     pub reruns: u32,
-    pub(crate) is_of_run: bool,
+    pub(crate) belongs_to_run: bool,
 }
 
 impl Reported {
@@ -58,7 +58,7 @@ impl From<&Report> for Reported {
             requests: report.requests,
             repeated_calls: report.repeated_calls,
             reruns: report.reruns,
-            is_of_run: report.source.is_none(),
+            belongs_to_run: report.source.is_none(),
         }
     }
 }

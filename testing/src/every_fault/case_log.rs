@@ -82,7 +82,8 @@ impl CaseLog {
 
     /// Sets up the fault of the next delivery.
     pub(super) fn prepare(&mut self, injection: Option<&Injection>) {
-        let (sandbox, wire) = (&self.sandbox, self.sandbox.wire());
+        let sandbox = &self.sandbox;
+        let wire = self.sandbox.wire();
         wire.take_sent();
         if let Some(Injection::At {
             number,
@@ -120,8 +121,10 @@ impl CaseLog {
         answers: &[Answer],
         injection: Option<&Injection>,
     ) -> Result<(), String> {
-        let (sandbox, wire) = (&self.sandbox, self.sandbox.wire());
-        let (points, delivery) = (wire.take_call_points(), self.history.len());
+        let sandbox = &self.sandbox;
+        let wire = self.sandbox.wire();
+        let points = wire.take_call_points();
+        let delivery = self.history.len();
         wire.settled().await;
         self.has_outlasted_an_overload |= wire.has_outlasted_an_overload();
         wire.plan_outage(None);
@@ -163,7 +166,7 @@ impl CaseLog {
         let Err(mut text) = end else { return end };
         self.timeline.afterwards(self.sandbox.wire().take_events());
         text += &self.timeline.to_string();
-        text += &Tables::of(&self.sandbox).await.describe(without_a_fault);
+        text += &Tables::read(&self.sandbox).await.describe(without_a_fault);
         if shows_history() {
             text += "\n\nThe crate's requests and records:";
             text += self.describe().await.trim_end();
@@ -244,23 +247,25 @@ impl CaseLog {
     pub(super) fn record_ids(&self) -> BTreeSet<String> {
         let reports = self.history.iter().flat_map(Deliveries::reports);
         let ids = reports.filter_map(|report| report.record_id.clone());
-        let (of_runs, of_messages): (BTreeSet<_>, _) = ids.partition(|id| self.is_of_run(id));
+        let (run_ids, message_record_ids): (BTreeSet<_>, _) =
+            ids.partition(|id| self.belongs_to_run(id));
         // Suppose that a handler calls `run` with a key that changes when the producer sends the
         // message again. The cases have to find that mistake, so the new id must not make the kit
         // drop the copy.
-        if of_messages.is_empty() {
-            of_runs
+        if message_record_ids.is_empty() {
+            run_ids
         } else {
-            of_messages
+            message_record_ids
         }
     }
 
     /// Returns whether this record belongs to a call of `Idempotency::run`. An id in the format of
     /// Powertools has no marker for that, so the reports are checked, too.
-    fn is_of_run(&self, id: &str) -> bool {
+    fn belongs_to_run(&self, id: &str) -> bool {
         let mut reports = self.history.iter().flat_map(Deliveries::reports);
         id.contains(RUN)
-            || reports.any(|report| report.is_of_run && report.record_id.as_deref() == Some(id))
+            || reports
+                .any(|report| report.belongs_to_run && report.record_id.as_deref() == Some(id))
     }
 
     pub(super) fn has_completed(&self, message_id: &str) -> bool {
@@ -305,9 +310,9 @@ impl CaseLog {
             sent.map(move |(number, sent)| ObservedRequest {
                 delivery,
                 number,
-                is_of_run: sent.first_id()["S"]
+                belongs_to_run: sent.first_id()["S"]
                     .as_str()
-                    .is_some_and(|id| self.is_of_run(id)),
+                    .is_some_and(|id| self.belongs_to_run(id)),
                 sent,
             })
         });

@@ -35,10 +35,10 @@ pub(super) struct Order {
 }
 
 impl Order {
-    pub(super) const AS_GIVEN: Self = Self::of(Sequence::AsGiven);
+    pub(super) const AS_GIVEN: Self = Self::new(Sequence::AsGiven);
 
     /// Returns this sequence with the usual spread.
-    pub(super) const fn of(sequence: Sequence) -> Self {
+    pub(super) const fn new(sequence: Sequence) -> Self {
         let spread = Spread::Usual;
         Self { sequence, spread }
     }
@@ -200,7 +200,10 @@ pub(super) struct Trace {
 
 impl Trace {
     pub(super) fn select(&self, keep: impl Fn(&ObservedRequest) -> bool) -> Vec<&ObservedRequest> {
-        self.requests.iter().filter(|one| keep(one)).collect()
+        self.requests
+            .iter()
+            .filter(|request| keep(request))
+            .collect()
     }
 }
 
@@ -211,7 +214,7 @@ pub(super) struct ObservedRequest {
     pub(super) sent: Sent,
     /// Whether the request belongs to a call of `Idempotency::run`, whose errors reach the user's
     /// code.
-    pub(super) is_of_run: bool,
+    pub(super) belongs_to_run: bool,
 }
 
 impl ObservedRequest {
@@ -224,7 +227,8 @@ impl ObservedRequest {
             body,
             ..
         } = &self.sent;
-        let (update, names) = (&body["UpdateExpression"], &body["ExpressionAttributeNames"]);
+        let update = &body["UpdateExpression"];
+        let names = &body["ExpressionAttributeNames"];
         let mut names: Vec<_> = names
             .as_object()
             .into_iter()
@@ -235,7 +239,7 @@ impl ObservedRequest {
         let statements = self.sent.partiql().map(|(verb, table, _)| (verb, table));
         format!(
             "{operation} {request} {} {:?} {:?} {} {update} {names:?}",
-            self.is_of_run,
+            self.belongs_to_run,
             statements.collect::<BTreeSet<_>>(),
             self.sent.tables(),
             body["QueueUrl"]
@@ -303,8 +307,11 @@ impl ObservedRequest {
 /// id from the label that notes a `run`. Both differ between runs.
 fn without_what_varies(name: &str) -> &str {
     let varies = name.starts_with("%label#ended#begun#") || name.starts_with(wire::NOTE_OF_A_RUN);
-    let start = name.rsplit_once('#').filter(|_| varies);
-    start.map_or(name, |(start, _)| start)
+    if varies && let Some((start, _)) = name.rsplit_once('#') {
+        start
+    } else {
+        name
+    }
 }
 
 /// Returns an access error. The SDK does not retry it, so the sender of the request sees it.

@@ -16,8 +16,8 @@ const FURTHER: u64 = 1_000_000;
 
 /// Returns the copy that arrives if the producer sends this message again. An SNS or EventBridge
 /// envelope gets a new id, too.
-pub(super) fn of_message(message: &SqsMessage) -> SqsMessage {
-    match of_envelope(message.body()) {
+pub(super) fn resend_message(message: &SqsMessage) -> SqsMessage {
+    match renew_envelope(message.body()) {
         Some(body) => message.queued_again().field("body", body),
         None => message.queued_again(),
     }
@@ -25,10 +25,10 @@ pub(super) fn of_message(message: &SqsMessage) -> SqsMessage {
 
 /// Returns the copy that arrives if the producer sends this event again, or `None` if the event has
 /// no ids that AWS would replace.
-pub(super) fn of_event(event: &str) -> Option<String> {
-    records::replace(event, of_record)
-        .or_else(|| of_envelope(event))
-        .or_else(|| of_request(event))
+pub(super) fn resend_event(event: &str) -> Option<String> {
+    records::replace(event, renew_record)
+        .or_else(|| renew_envelope(event))
+        .or_else(|| renew_request(event))
 }
 
 /// Returns the context of a request from API Gateway, a function URL or a load balancer.
@@ -43,7 +43,7 @@ pub(super) fn request_context(json: &str) -> Option<Value> {
 }
 
 /// Returns a gateway's event with new request ids, as the retry of a client has them.
-pub(super) fn of_request(json: &str) -> Option<String> {
+pub(super) fn renew_request(json: &str) -> Option<String> {
     let ids = ["requestId", "extendedRequestId", "messageId"];
     edit_context(json, &ids, |_| Some(sqs::next_id().into()))
 }
@@ -63,9 +63,9 @@ pub(super) fn renew_request_id(extensions: &mut http::Extensions) {
 
 /// Returns a gateway's event with new request ids, a time that differs by a second, and another
 /// trace id.
-pub(super) fn of_request_at_another_time(json: &str) -> Option<String> {
+pub(super) fn renew_request_at_another_time(json: &str) -> Option<String> {
     let times = ["timeEpoch", "requestTimeEpoch", "time", "requestTime"];
-    edit_context(&in_another_trace(of_request(json)?), &times, |time| {
+    edit_context(&in_another_trace(renew_request(json)?), &times, |time| {
         if let Some(millis) = time.as_u64() {
             return Some(millis.saturating_add(1000).into());
         }
@@ -108,7 +108,7 @@ fn edit_context(json: &str, names: &[&str], change: fn(&Value) -> Option<Value>)
 
 /// Returns a record of SNS, SQS, Kinesis, Kafka or ActiveMQ with new ids. A record of a DynamoDB
 /// stream gets none, because it has no producer that could send it again.
-fn of_record(json: &str) -> Option<Box<RawValue>> {
+fn renew_record(json: &str) -> Option<Box<RawValue>> {
     let record: Value = json.parse().ok()?;
     let has = |name: &str| record.get(name).is_some();
     let mut members: Members = serde_json::from_str(json).ok()?;
@@ -118,21 +118,21 @@ fn of_record(json: &str) -> Option<Box<RawValue>> {
         .as_str()
         .and_then(|arn| arn.split(':').nth(2));
     let source = source.or_else(|| record["eventSource"].as_str()?.strip_prefix("aws:"));
-    let is_of_a_shard = record["kinesis"]["sequenceNumber"].is_string()
+    let is_from_shard = record["kinesis"]["sequenceNumber"].is_string()
         || record["eventID"]
             .as_str()
             .is_some_and(|id| id.starts_with("shardId-"));
-    let source = source.or(is_of_a_shard.then_some("kinesis"));
+    let source = source.or(is_from_shard.then_some("kinesis"));
     let changes: &[&str] = match source {
         _ if has("Sns") => &["Sns"],
         Some("kinesis") => &["eventID", "sequenceNumber", "kinesis"],
         _ if has("messageID") && has("data") => &["messageID"],
         _ if has("topic") && has("partition") => &["offset"],
         _ if has("messageId") && !has("eventID") => &["messageId", "body", "attributes"],
-        _ => return RawValue::from_string(of_envelope(json)?).ok(),
+        _ => return RawValue::from_string(renew_envelope(json)?).ok(),
     };
     for name in changes {
-        if let Some(value) = record.get(name).and_then(|value| of_member(name, value)) {
+        if let Some(value) = record.get(name).and_then(|value| renew_member(name, value)) {
             members.insert((*name).to_owned(), to_raw_value(&value).ok()?);
             if let ("body", Some(md5)) = (*name, members.get_mut("md5OfBody")) {
                 *md5 = to_raw_value(&sqs::md5(value.as_str()?)).ok()?;
@@ -142,9 +142,9 @@ fn of_record(json: &str) -> Option<Box<RawValue>> {
     to_raw_value(&members).ok()
 }
 
-fn of_member(name: &str, value: &Value) -> Option<Value> {
+fn renew_member(name: &str, value: &Value) -> Option<Value> {
     Some(match name {
-        "Sns" => match of_envelope(&value.to_string()) {
+        "Sns" => match renew_envelope(&value.to_string()) {
             Some(renewed) => renewed.parse().ok()?,
             // A test's event may have only the members that its function reads.
             None => {
@@ -154,7 +154,7 @@ fn of_member(name: &str, value: &Value) -> Option<Value> {
             }
         },
         "messageId" => sqs::next_id().into(),
-        "body" => of_envelope(value.as_str()?)?.into(),
+        "body" => renew_envelope(value.as_str()?)?.into(),
         "attributes" => {
             let message = sqs::text("").field(name, value.clone());
             message.queued_again().record(1).get_mut(name)?.take()
@@ -163,7 +163,7 @@ fn of_member(name: &str, value: &Value) -> Option<Value> {
         "kinesis" => {
             let mut data = value.clone();
             let number = data.get_mut("sequenceNumber")?;
-            *number = of_member("sequenceNumber", number)?;
+            *number = renew_member("sequenceNumber", number)?;
             data
         }
         _ => format!("{}{FURTHER}", value.as_str()?).into(),
@@ -172,7 +172,7 @@ fn of_member(name: &str, value: &Value) -> Option<Value> {
 
 /// Gives a new id and a later time to an SNS or EventBridge envelope, and to the envelopes inside
 /// it. The producer's data stays the same, byte for byte.
-pub(super) fn of_envelope(json: &str) -> Option<String> {
+pub(super) fn renew_envelope(json: &str) -> Option<String> {
     let mut members: Members = serde_json::from_str(json).ok()?;
     let text = |name: &str| serde_json::from_str::<String>(members.get(name)?.get()).ok();
     let (id, time, _) = [
@@ -190,12 +190,12 @@ pub(super) fn of_envelope(json: &str) -> Option<String> {
         (time, text(time).and_then(|time| a_second_after(&time))),
         (
             "Message",
-            text("Message").and_then(|inner| of_envelope(&inner)),
+            text("Message").and_then(|inner| renew_envelope(&inner)),
         ),
     ];
     let detail = members
         .get("detail")
-        .and_then(|inner| RawValue::from_string(of_envelope(inner.get())?).ok());
+        .and_then(|inner| RawValue::from_string(renew_envelope(inner.get())?).ok());
     members.extend(detail.map(|inner| ("detail".to_owned(), inner)));
     for (name, text) in renewed {
         if let Some(text) = text {

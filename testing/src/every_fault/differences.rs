@@ -7,21 +7,20 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use crate::Sandbox;
 use crate::sandbox::data::Item;
 
-/// The most items that a report lists.
-const MOST_ITEMS: usize = 10;
+const MAX_LISTED_ITEMS: usize = 10;
 
 /// The items of the user's tables, without their key attributes. Each is stored under a name that
 /// has its table and key, such as `stock, sku "tea"`.
 pub(super) struct Tables(BTreeMap<String, Item>);
 
 impl Tables {
-    pub(super) async fn of(sandbox: &Sandbox) -> Self {
+    pub(super) async fn read(sandbox: &Sandbox) -> Self {
         let mut items = BTreeMap::new();
         for table in sandbox.own_tables() {
             // If the table cannot be read, the report leaves it out.
             for mut item in sandbox.scan(table).await.unwrap_or_default() {
                 let key = table.key.iter().filter_map(|name| item.remove_entry(name));
-                let key = key.map(|(name, value)| format!("{name} {}", text_of(&value)));
+                let key = key.map(|(name, value)| format!("{name} {}", format_value(&value)));
                 items.insert(format!("{}, {}", table.name, joined(key)), item);
             }
         }
@@ -44,17 +43,17 @@ impl Tables {
             None => ("Your tables in the end:", self.items()),
         };
         let mut text = format!("\n\n{heading}");
-        for line in lines.iter().take(MOST_ITEMS) {
+        for line in lines.iter().take(MAX_LISTED_ITEMS) {
             text += &format!("\n  {line}");
         }
-        if lines.len() > MOST_ITEMS {
-            text += &format!("\n  and {} more", lines.len() - MOST_ITEMS);
+        if lines.len() > MAX_LISTED_ITEMS {
+            text += &format!("\n  and {} more", lines.len() - MAX_LISTED_ITEMS);
         }
         text
     }
 
     fn items(&self) -> Vec<String> {
-        let line = |(name, item)| format!("{name}: {}", text_of_item(item));
+        let line = |(name, item)| format!("{name}: {}", format_item(item));
         self.0.iter().map(line).collect()
     }
 
@@ -64,7 +63,7 @@ impl Tables {
             (Some(item), Some(usual)) if item != usual => {
                 Some(format!("{name}: {}", changes(item, usual)))
             }
-            (Some(item), None) => Some(format!("{name}: is an extra item, {}", text_of_item(item))),
+            (Some(item), None) => Some(format!("{name}: is an extra item, {}", format_item(item))),
             (None, Some(_)) => Some(format!("{name}: is missing")),
             _ => None,
         };
@@ -74,7 +73,7 @@ impl Tables {
 
 fn changes(item: &Item, usual: &Item) -> String {
     let names: BTreeSet<_> = item.keys().chain(usual.keys()).collect();
-    let text = |value: Option<&AttributeValue>| value.map_or("missing".to_owned(), text_of);
+    let text = |value: Option<&AttributeValue>| value.map_or("missing".to_owned(), format_value);
     let changed = names
         .into_iter()
         .filter(|name| item.get(*name) != usual.get(*name));
@@ -87,22 +86,22 @@ fn changes(item: &Item, usual: &Item) -> String {
     }))
 }
 
-fn text_of_item(item: &Item) -> String {
+fn format_item(item: &Item) -> String {
     let sorted: BTreeMap<_, _> = item.iter().collect();
     let attributes = sorted
         .into_iter()
-        .map(|(name, value)| format!("{name}: {}", text_of(value)));
+        .map(|(name, value)| format!("{name}: {}", format_value(value)));
     format!("{{{}}}", joined(attributes))
 }
 
-fn text_of(value: &AttributeValue) -> String {
+fn format_value(value: &AttributeValue) -> String {
     match value {
         AttributeValue::S(text) => format!("{text:?}"),
         AttributeValue::N(number) => number.clone(),
         AttributeValue::Bool(flag) => flag.to_string(),
         AttributeValue::Null(_) => "null".to_owned(),
-        AttributeValue::L(values) => format!("[{}]", joined(values.iter().map(text_of))),
-        AttributeValue::M(item) => text_of_item(item),
+        AttributeValue::L(values) => format!("[{}]", joined(values.iter().map(format_value))),
+        AttributeValue::M(item) => format_item(item),
         other => format!("{other:?}"),
     }
 }

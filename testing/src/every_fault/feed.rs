@@ -104,9 +104,9 @@ impl Input {
         }
     }
 
-    /// Rebuilds the copy of each event from its original. A copy stays as it is if `copy_of`
+    /// Rebuilds the copy of each event from its original. A copy stays as it is if `make_copy`
     /// returns `None`.
-    pub(super) fn renew_copies(&mut self, copy_of: fn(&str) -> Option<String>) {
+    pub(super) fn renew_copies(&mut self, make_copy: fn(&str) -> Option<String>) {
         let Self::Invocations(invocations) = self else {
             return;
         };
@@ -115,7 +115,7 @@ impl Input {
                 .all
                 .iter()
                 .find(|invocation| invocation.id() == id);
-            if let Some(body) = first.and_then(|first| copy_of(first.body())) {
+            if let Some(body) = first.and_then(|first| make_copy(first.body())) {
                 *copy = copy.clone().field("body", body);
             }
         }
@@ -130,7 +130,14 @@ impl Input {
     pub(super) fn can_run_apart(&self) -> bool {
         match self {
             Self::Messages(messages) | Self::Invocations(messages) => {
-                lanes(messages.all.iter().map(|one| (one.fifo_group(), ()))).len() > 1
+                lanes(
+                    messages
+                        .all
+                        .iter()
+                        .map(|message| (message.fifo_group(), ())),
+                )
+                .len()
+                    > 1
             }
             Self::Stream(stream, _) => stream.busy_shards() > 1,
         }
@@ -145,11 +152,12 @@ impl Input {
         let messages = match self {
             Self::Messages(messages) | Self::Invocations(messages) => messages,
             Self::Stream(once, twice) => {
-                let stream = twice
-                    .as_ref()
-                    .filter(|_| is_twice)
-                    .unwrap_or(once)
-                    .copy_in(sandbox, |name| receives.of_all + receives.spare_of(name));
+                let stream = match twice {
+                    Some(twice) if is_twice => twice,
+                    _ => once,
+                };
+                let stream =
+                    stream.copy_in(sandbox, |name| receives.base + receives.spare_for(name));
                 let stream = if is_alone {
                     stream.batch_size(1)
                 } else {
@@ -170,7 +178,7 @@ impl Input {
         sandbox
             .timestamps()
             .send(&messages.all, sandbox.clock().time());
-        let mut queue = Queue::new().max_receive_count(receives.of_all);
+        let mut queue = Queue::new().max_receive_count(receives.base);
         if is_apart {
             queue = queue.batch_size(usize::MAX);
         } else if is_alone || (!self.is_sqs() && spread != Spread::Together) {
@@ -184,7 +192,7 @@ impl Input {
         if is_twice {
             queue.send(messages.copies.iter().map(|(_, copy)| copy));
         }
-        queue.add_receives(|id| receives.spare_of(messages.first_id(id)));
+        queue.add_receives(|id| receives.spare_for(messages.first_id(id)));
         if sequence == Sequence::ReceivedBefore {
             queue.spend_a_receive();
         }
@@ -203,7 +211,7 @@ impl Input {
     pub(super) fn without(&self, names: &BTreeSet<String>) -> Self {
         let rest = |messages: &Messages| {
             let mut all = messages.all.clone();
-            all.retain(|one| !names.contains(one.id()));
+            all.retain(|message| !names.contains(message.id()));
             Messages {
                 all,
                 ..Messages::default()
@@ -218,10 +226,10 @@ impl Input {
 
     /// Returns the ids of the SQS messages in an event.
     pub(super) fn ids(&self, event: &Value) -> Vec<String> {
-        let records = event["Records"].as_array().filter(|_| self.is_sqs());
-        records
-            .map(|records| sqs::ids_of(records))
-            .unwrap_or_default()
+        match event["Records"].as_array() {
+            Some(records) if self.is_sqs() => sqs::ids_of(records),
+            _ => Vec::new(),
+        }
     }
 }
 
@@ -409,7 +417,7 @@ impl Feed<'_> {
                     FollowUp::CopyAtOnce => queue.let_overtake(overtaking),
                     FollowUp::Redrive => {
                         sandbox.advance(sandbox.visibility_timeout());
-                        queue.redrive(|id| messages.movable.iter().any(|one| one == id));
+                        queue.redrive(|id| messages.movable.iter().any(|movable| movable == id));
                     }
                 }
             }
@@ -461,12 +469,13 @@ impl Feed<'_> {
             // If the function itself sent the dead letter, it has a new id and may lack the
             // original message id. It is then matched by its body.
             let id = [dead.id(), dead.identity()].map(|id| messages.first_id(id));
-            let id = (id.into_iter()).find(|id| messages.all.iter().any(|one| one.id() == *id));
-            let same = messages.all.iter().filter(|one| match id {
-                Some(id) => one.id() == id,
-                None => one.body() == dead.body(),
+            let id =
+                (id.into_iter()).find(|id| messages.all.iter().any(|message| message.id() == *id));
+            let same = messages.all.iter().filter(|message| match id {
+                Some(id) => message.id() == id,
+                None => message.body() == dead.body(),
             });
-            Vec::from_iter(same.map(|one| one.id().to_owned()))
+            Vec::from_iter(same.map(|message| message.id().to_owned()))
         };
         queue.dead_letters().iter().flat_map(originals).collect()
     }

@@ -174,7 +174,7 @@ impl Gaps {
 
     /// Returns a hint for each noted gap that is a mistake in the test's setup. Such a mistake can
     /// make a correct function fail.
-    pub(super) fn of_wiring(&self) -> String {
+    pub(super) fn wiring_hints(&self) -> String {
         let all = [Gap::BlindInvariant, Gap::OuterFakes, Gap::OuterClient];
         let noted = all.into_iter().filter(|gap| self.has(*gap));
         noted
@@ -183,7 +183,7 @@ impl Gaps {
     }
 
     /// Notes the gaps that show in a case's answers and outcomes.
-    pub(super) fn of_answers(&self, case: &Case, history: &[Deliveries]) {
+    pub(super) fn note_answers(&self, case: &Case, history: &[Deliveries]) {
         let shows = |reason, mark| {
             history.iter().any(|end| {
                 let mut reports = end.reports().iter().chain(end.overtaken());
@@ -210,7 +210,7 @@ impl Gaps {
 
     /// Notes the gaps that show in a case's requests. `can_race` tells whether the test has
     /// messages that can run at the same time.
-    pub(super) fn of_requests(&self, requests: &[ObservedRequest], can_race: bool) {
+    pub(super) fn note_requests(&self, requests: &[ObservedRequest], can_race: bool) {
         let all: Vec<_> = requests.iter().flat_map(accesses).collect();
         let written: BTreeSet<_> = all
             .iter()
@@ -218,7 +218,7 @@ impl Gaps {
             .map(|(table, _)| table)
             .collect();
         let is_locked =
-            |table| optimistic_locks::cover(table, requests.iter().map(|one| &one.sent));
+            |table| optimistic_locks::cover(table, requests.iter().map(|request| &request.sent));
         for (table, read) in all.iter().filter(|(table, _)| written.contains(table)) {
             self.note(Gap::NoRace, read.is_some() && !can_race);
             self.note(Gap::StaleReads, *read == Some(false) && !is_locked(table));
@@ -261,11 +261,11 @@ fn accesses(observed: &ObservedRequest) -> Vec<(String, Option<bool>)> {
         let read = body["RequestItems"].get(&table).unwrap_or(body);
         (table, is_read.then(|| is_consistent(read)))
     });
-    let of_statements = observed.sent.partiql().map(|(verb, table, statement)| {
+    let in_statements = observed.sent.partiql().map(|(verb, table, statement)| {
         (
             table.to_owned(),
             (verb == "SELECT").then(|| is_consistent(statement)),
         )
     });
-    named.chain(of_statements).collect()
+    named.chain(in_statements).collect()
 }

@@ -319,7 +319,7 @@ impl EveryFault {
             loop {
                 let sandbox = snapshot.restore(*mode).await?;
                 previewed =
-                    Box::pin(Previewed::of(&sandbox, &function(sandbox.clone())?, &all)).await;
+                    Box::pin(Previewed::new(&sandbox, &function(sandbox.clone())?, &all)).await;
                 sandbox.drop_fakes();
                 if !snapshot.keep_time_if_used(&sandbox) {
                     break;

@@ -12,11 +12,11 @@ use crate::wire::{Request, Sent};
 /// without one, such as that of a declined payment, may have been decided by a stale read.
 pub(super) fn cover<'s>(table: &str, requests: impl Iterator<Item = &'s Sent>) -> bool {
     let mut commits = (requests.filter(|sent| sent.request == Request::Commit)).peekable();
-    let is_of_table = |write: &Value| write["TableName"] == table;
+    let targets_table = |write: &Value| write["TableName"] == table;
     let is_locked = |commit: &Sent| match &commit.actions()[..] {
         // The condition on the idempotency record is no lock on the handler's items in that table.
-        [record, writes @ ..] if !is_of_table(record) => {
-            (writes.iter()).any(|write| is_of_table(write) && has_lock(write))
+        [record, writes @ ..] if !targets_table(record) => {
+            (writes.iter()).any(|write| targets_table(write) && has_lock(write))
         }
         _ => false,
     };

@@ -26,7 +26,7 @@ pub(super) struct Previewed {
 }
 
 impl Previewed {
-    pub(super) async fn of<B: Send + 'static>(
+    pub(super) async fn new<B: Send + 'static>(
         sandbox: &Sandbox,
         service: &SqsService<B>,
         messages: &[SqsMessage],
@@ -43,7 +43,7 @@ impl Previewed {
             let mut is_covered = true;
             // The first copy has a new envelope id. If that changes the key, try a copy with the
             // same envelope, as when a topic or a bus delivers one notification twice.
-            for copy in [copies::of_message(message), message.queued_again()] {
+            for copy in [copies::resend_message(message), message.queued_again()] {
                 let both = sqs::batch([record(message), record(&copy)]);
                 // Errors of the preview are not reported here. If the batch or the store is broken,
                 // the first case reports it.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 /// How often each message may be delivered in one run.
 pub(super) struct Receives {
     /// The number of deliveries that every message gets.
-    pub(super) of_all: u32,
+    pub(super) base: u32,
     /// The number of extra deliveries, which make up for the faults of a case.
     pub(super) spare: u32,
     /// The ids or sequence numbers of the messages that fail even without faults. They get no extra
@@ -15,18 +15,18 @@ pub(super) struct Receives {
 
 impl Receives {
     /// The limits of a run without faults.
-    pub(super) const USUAL: Self = Self::of_each(5);
+    pub(super) const USUAL: Self = Self::new(5);
 
-    pub(super) const fn of_each(receives: u32) -> Self {
+    pub(super) const fn new(receives: u32) -> Self {
         Self {
-            of_all: receives,
+            base: receives,
             spare: 0,
             always_failing: BTreeSet::new(),
         }
     }
 
     /// Returns the number of extra deliveries for this message id or sequence number.
-    pub(super) fn spare_of(&self, name: &str) -> u32 {
+    pub(super) fn spare_for(&self, name: &str) -> u32 {
         u32::from(!self.always_failing.contains(name)) * self.spare
     }
 }

@@ -28,10 +28,10 @@ fn edit(event: &str, mut change: impl FnMut(&mut Records)) -> Option<String> {
         return serde_json::to_string(&records).ok();
     }
     let mut members: Members = serde_json::from_str(event).ok()?;
-    let is_of_a_broker = members
+    let is_from_broker = members
         .get("eventSource")
         .is_some_and(|name| name.get() == r#""aws:mq""#);
-    if let Some(list) = members.get_mut(if is_of_a_broker {
+    if let Some(list) = members.get_mut(if is_from_broker {
         "messages"
     } else {
         "Records"
@@ -70,9 +70,10 @@ pub(super) fn received_again(event: &str, delivery: &Value) -> Option<String> {
                 to_raw_value(&record["attributes"]).ok()?,
             );
         }
-        let mut members: Members = serde_json::from_str(json)
-            .ok()
-            .filter(|_| !changes.is_empty())?;
+        if changes.is_empty() {
+            return None;
+        }
+        let mut members: Members = serde_json::from_str(json).ok()?;
         members.extend(changes);
         to_raw_value(&members).ok()
     })
@@ -92,16 +93,16 @@ pub(super) fn replace(
             }
         }
     });
-    changed.filter(|_| is_changed)
+    if is_changed { changed } else { None }
 }
 
 /// Returns whether a pipe or an event source mapping reads the failures in the response to this
 /// event. SNS, S3, EventBridge and Amazon MQ ignore them.
 pub(super) fn is_polled(event: &str) -> bool {
-    edit(event, |_| ()).is_some() && !is_of_amazon_mq(event) && !is_asynchronous(event)
+    edit(event, |_| ()).is_some() && !is_from_amazon_mq(event) && !is_asynchronous(event)
 }
 
-pub(super) fn is_of_amazon_mq(event: &str) -> bool {
+pub(super) fn is_from_amazon_mq(event: &str) -> bool {
     let parsed = event.parse::<Value>().unwrap_or_default();
     let source = &parsed.get(0).unwrap_or(&parsed)["eventSource"];
     matches!(source.as_str(), Some("aws:mq" | "aws:amq" | "aws:rmq"))
@@ -145,7 +146,10 @@ pub(super) fn coming_back(event: &str, response: &Value) -> Option<String> {
             comes_back
         });
     });
-    rest.filter(|_| !listed.is_empty() && unknown.is_empty())
+    if listed.is_empty() || !unknown.is_empty() {
+        return None;
+    }
+    rest
 }
 
 fn has_name(record: &Value, name: &Value) -> bool {
@@ -156,10 +160,8 @@ fn has_name(record: &Value, name: &Value) -> bool {
         return true;
     }
     record["topic"].as_str().is_some_and(|topic| {
-        let (partition, offset) = (
-            format!("{topic}-{}", record["partition"]),
-            &record["offset"],
-        );
+        let partition = format!("{topic}-{}", record["partition"]);
+        let offset = &record["offset"];
         *name == json!({ "partition": partition, "offset": offset })
     })
 }

@@ -73,17 +73,19 @@ impl Rules<'_> {
     #[rustfmt::skip]
     fn add(&mut self, plan: &mut Plan<'_>, trace: &Trace, group: Group) {
         let input = self.input;
-        let (is_sqs, is_stream) = (input.is_sqs(), matches!(input, Input::Stream(..)));
+        let is_sqs = input.is_sqs();
+        let is_stream = matches!(input, Input::Stream(..));
         let has_copies = !input.overtaking_copies().is_empty();
         let all = trace.select(|_| true);
-        let own = trace.select(|one| one.sent.is_own());
+        let own = trace.select(|request| request.sent.is_own());
         let writes = trace.select(ObservedRequest::records_work);
         match group {
             Group::Crashes => plan.at(&all, [CrashBefore], None, Retry),
             Group::CrashesBeforeWrites => plan.at(&writes, [CrashBefore], None, Retry),
             Group::NewCalls => plan.at_new_calls(&trace.sites, &mut self.known_points),
             Group::Orders => {
-                let (mode, orders) = (plan.base.mode, self.other_orders().into_iter());
+                let mode = plan.base.mode;
+                let orders = self.other_orders().into_iter();
                 plan.cases.extend(orders.map(|order| Case::new(mode, order)));
             }
             Group::EarlyRepeats => {
@@ -92,8 +94,9 @@ impl Rules<'_> {
                 }
                 // An SQS handler does not run while the key of its message is held. It sees a held
                 // key only if it calls `Idempotency::run` itself.
-                let claims =
-                    trace.select(|one| one.is(Request::Claim) && (!is_sqs || one.is_of_run));
+                let claims = trace.select(|request| {
+                    request.is(Request::Claim) && (!is_sqs || request.belongs_to_run)
+                });
                 plan.at(&claims, [CrashAfter], None, RetryAtOnce);
             }
             Group::Denials => plan.at(&all, [denied()], None, Retry),
@@ -107,8 +110,9 @@ impl Rules<'_> {
                 }
             }
             Group::RequestFaults => {
-                let retried = trace.select(|one| one.sent.may_retry || one.sent.is_own());
-                let commits_of_run = trace.select(|one| one.is(Request::Commit) && one.is_of_run);
+                let retried = trace.select(|request| request.sent.may_retry || request.sent.is_own());
+                let run_commits =
+                    trace.select(|request| request.is(Request::Commit) && request.belongs_to_run);
                 plan.at(&all, [PartlyProcessed, Unprocessed, CrashAfter], None, Retry);
                 plan.at(&all, [LostReply, Late, Reset, LateAnswer(LATE)], None, Retry);
                 plan.at(&all, [Throttled, Conflict, ServerError], None, Retry);
@@ -118,19 +122,21 @@ impl Rules<'_> {
                 plan.at(&own, [Throttled, Unprocessed], Some(Operation), Retry);
                 plan.at(&own, [Conflict, OverCapacity], Some(Operation), Retry);
                 plan.at(&own, [CrashWhileOvertaken, Reordered], None, Retry);
-                for one in own {
-                    plan.at(&[one], (0..one.sent.entries()).map(UnprocessedEntry), None, Retry);
-                    plan.at(&[one], Fault::cancellations(&one.sent), None, Retry);
-                    plan.at(&[one], Fault::cancellations(&one.sent), Some(Operation), Retry);
+                for request in own {
+                    let sent = &request.sent;
+                    plan.at(&[request], (0..sent.entries()).map(UnprocessedEntry), None, Retry);
+                    plan.at(&[request], Fault::cancellations(sent), None, Retry);
+                    plan.at(&[request], Fault::cancellations(sent), Some(Operation), Retry);
                 }
-                plan.at(&commits_of_run, [Reset], Some(Operation), Retry);
-                plan.at(&commits_of_run, [Reset], Some(Operation), RetryAtOnce);
+                plan.at(&run_commits, [Reset], Some(Operation), Retry);
+                plan.at(&run_commits, [Reset], Some(Operation), RetryAtOnce);
             }
             Group::DeliveryFaults => for delivery in 0..trace.deliveries {
                 let waits = !matches!(input.sender(), Sender::Asynchronous);
                 let has_server = matches!(input.sender(), Sender::ClientOfAServer);
-                let commits =
-                    all.iter().any(|one| one.delivery == delivery && one.is(Request::Commit));
+                let commits = all
+                    .iter()
+                    .any(|request| request.delivery == delivery && request.is(Request::Commit));
                 let impatient =
                     |in_one_process, is_denied| Injection::Impatient { in_one_process, is_denied };
                 for injection in applicable([
@@ -145,7 +151,8 @@ impl Rules<'_> {
                 }
             },
             Group::FollowUps => {
-                let is_work = |one: &ObservedRequest| one.records_work() || one.sent.is_own();
+                let is_work =
+                    |request: &ObservedRequest| request.records_work() || request.sent.is_own();
                 let work = trace.select(is_work);
                 plan.at(&own, [unknown()], Some(Operation), RetryAtOnce);
                 for follow_up in applicable([
@@ -171,29 +178,33 @@ impl Rules<'_> {
                 }
 
                 // While a later delivery stalls, the retry of an earlier message can overtake it.
-                let later = trace.select(|one| is_work(one) && one.delivery > 0 && input.len() > 1);
+                let later = trace
+                    .select(|request| is_work(request) && request.delivery > 0 && input.len() > 1);
                 plan.at(&later, [Stall], None, NextGoesFirst);
 
                 // These rows mislead a function that keeps its errors in memory. Either a request
                 // hangs, so that the handler never sees an error, or the retry goes to a new
                 // environment. `CaseLog::prepare` shortens the hangs to fit the function's timeout.
-                let awaited =
-                    trace.select(|one| one.sent.is_own() || one.is_of_run || one.is(Request::Step));
+                let awaited = trace.select(|request| {
+                    request.sent.is_own() || request.belongs_to_run || request.is(Request::Step)
+                });
                 plan.at(&awaited, [Hang(Duration::MAX)], None, Retry);
                 plan.at(&awaited, [AppliedThenHang(Duration::MAX)], None, Retry);
                 plan.at(&awaited, [denied(), unknown(), Late], Some(Tables), Retry);
 
                 // These outages outlast the handler's own retries and fallbacks. In some of them,
                 // the first request is applied in whole or in part.
-                for one in trace.select(|one| one.sent.is_own() || one.is_of_run) {
-                    if one.sent.is_own() {
-                        for entry in 0..one.sent.entries() {
-                            plan.at(&[one], [UnprocessedEntry(entry)], Some(Tables), Retry);
-                            plan.at(&[one], [UnprocessedEntry(entry)], Some(Service), Retry);
+                let own_or_in_run =
+                    trace.select(|request| request.sent.is_own() || request.belongs_to_run);
+                for request in own_or_in_run {
+                    if request.sent.is_own() {
+                        for entry in 0..request.sent.entries() {
+                            plan.at(&[request], [UnprocessedEntry(entry)], Some(Tables), Retry);
+                            plan.at(&[request], [UnprocessedEntry(entry)], Some(Service), Retry);
                         }
-                        plan.at(&[one], [LostReply, Throttled], Some(Tables), Retry);
+                        plan.at(&[request], [LostReply, Throttled], Some(Tables), Retry);
                     }
-                    plan.at(&[one], [Reset, LostReply, ServerError], Some(Service), Retry);
+                    plan.at(&[request], [Reset, LostReply, ServerError], Some(Service), Retry);
                 }
             }
         }
@@ -203,7 +214,8 @@ impl Rules<'_> {
     #[rustfmt::skip]
     pub(super) fn other_orders(&self) -> Vec<Order> {
         use Sequence::{AsGiven, Reversed, Twice};
-        let (input, may_reorder) = (self.input, !self.keeps_order);
+        let input = self.input;
+        let may_reorder = !self.keeps_order;
         let are_invocations = matches!(input, Input::Invocations(_));
         let are_several = input.len() > 1;
         let may_swap_invocations = may_reorder && are_invocations && are_several;
@@ -250,7 +262,7 @@ impl Plan<'_> {
         follow_up: FollowUp,
     ) {
         for fault in faults {
-            for request in requests.iter().filter(|one| one.can_meet(&fault)) {
+            for request in requests.iter().filter(|request| request.can_meet(&fault)) {
                 let injection = request.injection(fault.clone(), outage, follow_up);
                 self.cases.push(self.base.with(request.delivery, injection));
             }

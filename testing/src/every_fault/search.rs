@@ -141,7 +141,7 @@ impl<'a> Search<'a> {
                 continue;
             }
             self.gaps.note(Gap::NoRequest, kinds.is_empty());
-            let cases = self.cases_of(&plain, &trace, known.is_empty());
+            let cases = self.plan_cases(&plain, &trace, known.is_empty());
             self.try_all(cases).await?;
             // These searches explore the paths of the handler. The handler is the same in each
             // mode, so the first mode is enough.
@@ -156,7 +156,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn cases_of(&mut self, plain: &Case, trace: &Trace, is_first_mode: bool) -> Vec<Case> {
+    fn plan_cases(&mut self, plain: &Case, trace: &Trace, is_first_mode: bool) -> Vec<Case> {
         use Group::{
             Crashes, DeliveryFaults, Denials, EarlyRepeats, NewCalls, Orders, RequestFaults,
         };
@@ -181,7 +181,7 @@ impl<'a> Search<'a> {
         if !self.input.is_sqs() {
             return Ok(());
         }
-        let second = Case::new(mode, Order::of(Sequence::ReceivedBefore));
+        let second = Case::new(mode, Order::new(Sequence::ReceivedBefore));
         let Some(mut trace) = self.run_for_planning(&second, self.are_done).await? else {
             return Ok(());
         };
@@ -208,7 +208,8 @@ impl<'a> Search<'a> {
     /// Tries the work that a handler does only when it finds what a crashed attempt has left
     /// behind.
     async fn after_a_crash(&mut self, plain: &Case, trace: &Trace) -> Result<(), TestError> {
-        let (mut known, mut cases) = (kinds(&trace.requests), Vec::new());
+        let mut known = kinds(&trace.requests);
+        let mut cases = Vec::new();
         for commit in trace.select(|observed| observed.is(Request::Commit)) {
             let injection = commit.injection(Fault::CrashBefore, None, FollowUp::Retry);
             let crash = plain.with(commit.delivery, injection);
@@ -294,7 +295,9 @@ impl<'a> Search<'a> {
         known: &mut Vec<String>,
     ) -> Vec<Case> {
         use Group::{Crashes, Denials, FollowUps, NewCalls, RealSecond, RequestFaults};
-        let old = trace.requests.extract_if(.., |one| !is_new(one, known));
+        let old = trace
+            .requests
+            .extract_if(.., |request| !is_new(request, known));
         let old = Trace {
             requests: old.collect(),
             ..Trace::default()
@@ -352,8 +355,10 @@ impl<'a> Search<'a> {
             None => cases.truncate(self.options.max_cases - self.tried),
         }
 
-        let (mut rest, mut runs) = (cases.into_iter(), FuturesUnordered::new());
-        let (mut running, mut failures) = (BTreeSet::new(), BTreeMap::new());
+        let mut rest = cases.into_iter();
+        let mut runs = FuturesUnordered::new();
+        let mut running = BTreeSet::new();
+        let mut failures = BTreeMap::new();
         let mut outlasting = BTreeMap::new();
         loop {
             // Start with few cases at a time, because most mistakes show in the first cases.
@@ -463,7 +468,7 @@ impl<'a> Search<'a> {
 fn is_new(observed: &ObservedRequest, known: &[String]) -> bool {
     let is_handlers_choice = match observed.sent.request {
         Request::Step | Request::Outbox => true,
-        Request::Commit if observed.is_of_run => true,
+        Request::Commit if observed.belongs_to_run => true,
         _ => observed.sent.is_own(),
     };
     is_handlers_choice && !known.contains(&observed.kind())

@@ -26,7 +26,7 @@ use crate::sandbox::snapshot::Snapshot;
 use crate::{Mode, Sandbox, SqsMessage, Stream, TestError, sqs};
 
 /// The time that Lambda waits before the last attempt of an asynchronous event.
-const LAST_PAUSE_OF_AN_EVENT: Duration = Duration::from_secs(120);
+const LAST_EVENT_PAUSE: Duration = Duration::from_mins(2);
 
 impl Sandbox {
     /// Does the same as [`under_every_fault`](Self::under_every_fault) for a function that gets one
@@ -190,14 +190,14 @@ impl EveryFault {
             .collect::<Result<_, _>>()?;
         let mut invocations = self.invocations(&events);
         for call in &invocations.all {
-            if let Some(again) = copies::of_event(call.body()) {
+            if let Some(again) = copies::resend_event(call.body()) {
                 let copy = call.sent_again().field("body", again);
                 invocations.copies.push((call.id().to_owned(), copy));
             }
         }
         let mut bodies = invocations.all.iter().map(SqsMessage::body);
         let is_request = |event| copies::request_context(event).is_some();
-        let has_mapping = |event| records::is_polled(event) || records::is_of_amazon_mq(event);
+        let has_mapping = |event| records::is_polled(event) || records::is_from_amazon_mq(event);
         let may_be_asynchronous = bodies
             .clone()
             .any(|event| !has_mapping(event) && !is_request(event));
@@ -214,7 +214,7 @@ impl EveryFault {
             .test(Input::Invocations(invocations), set_up, invariant)
             .await?;
         // The first retry waits for the claim until its own timeout.
-        let window = self.sandbox.function_timeout() + LAST_PAUSE_OF_AN_EVENT;
+        let window = self.sandbox.function_timeout() + LAST_EVENT_PAUSE;
         test.retry_window = may_be_asynchronous.then_some((window, Gap::LongLease));
         test.search(self.options, 0).await
     }
@@ -239,7 +239,7 @@ impl EveryFault {
     {
         let once = Box::new(stream.clone());
         let mut twice = once.clone();
-        let twice = twice.put_again(copies::of_envelope).then_some(twice);
+        let twice = twice.put_again(copies::renew_envelope).then_some(twice);
         let set_up = |sandbox: Sandbox, _: Mode| {
             let service = Warm::new(function(sandbox)?);
             Ok(move |event: Value, context: Context| {
@@ -287,7 +287,7 @@ impl EveryFault {
             let service = Warm::new(function(sandbox)?);
             Ok(move |batch: Value, context: Context| {
                 let instance = service.instances_for(&batch);
-                each_of(batch, context, move |position, context| {
+                invoke_per_message(batch, context, move |position, context| {
                     let request = requests[position.parse::<usize>().unwrap_or_default()].clone();
                     send_request(instance(), request, context)
                 })
@@ -368,7 +368,7 @@ where
 {
     let instance = service.instances_for(&batch);
     renew_retried_requests(sandbox, &mut batch);
-    each_of(batch, context, move |event, context| {
+    invoke_per_message(batch, context, move |event, context| {
         invoke(instance(), event, context)
     })
 }
@@ -397,7 +397,7 @@ where
 fn renew_retried_requests(sandbox: &Sandbox, batch: &mut Value) {
     for record in batch["Records"].as_array_mut().into_iter().flatten() {
         if sandbox.count_receive(record["messageId"].as_str().unwrap_or_default()) > 1
-            && let Some(renewed) = record["body"].as_str().and_then(copies::of_request)
+            && let Some(renewed) = record["body"].as_str().and_then(copies::renew_request)
         {
             record["body"] = renewed.into();
         }
@@ -406,7 +406,7 @@ fn renew_retried_requests(sandbox: &Sandbox, batch: &mut Value) {
 
 /// Runs one invocation for each message of a batch, all at the same time. The answer lists the
 /// messages whose invocations have failed, so that the queue delivers them again.
-async fn each_of<Fut>(
+async fn invoke_per_message<Fut>(
     batch: Value,
     context: Context,
     invoke: impl Fn(String, Context) -> Fut,
@@ -426,7 +426,8 @@ where
         let again = records::received_again(body, record);
         invoke(again.unwrap_or_else(|| (*body).to_owned()), own)
     }));
-    let (mut responses, mut failures) = (Vec::new(), Vec::new());
+    let mut responses = Vec::new();
+    let mut failures = Vec::new();
     for ((id, end), body) in ids.into_iter().zip(invocations.await).zip(&bodies) {
         let end = end.and_then(|response| through_gateway(body, response));
         let is_done = end.as_ref().is_ok_and(|response| {

@@ -115,18 +115,18 @@ where
         let copies = self.input.copies();
         // Only an SQS service can preview its keys. Any other function has to run to show which
         // copies get a new key.
-        if let Some(mode) = options
-            .modes
-            .first()
-            .filter(|_| copies > 0 && !self.input.is_sqs())
+        if let Some(mode) = options.modes.first()
+            && copies > 0
+            && !self.input.is_sqs()
         {
             let checks = std::mem::take(&mut self.checks);
             // A key must not depend on the time or the trace id of a request, so both differ in
             // this check. An invariant may depend on them, so the cases use copies that differ only
             // in their request ids.
-            self.input.renew_copies(copies::of_request_at_another_time);
+            self.input
+                .renew_copies(copies::renew_request_at_another_time);
             Box::pin(self.drop_copies_with_new_keys(*mode)).await;
-            self.input.renew_copies(copies::of_request);
+            self.input.renew_copies(copies::renew_request);
             self.checks = checks;
             not_sent_again += copies - self.input.copies();
         }
@@ -158,7 +158,8 @@ where
     /// fails if the source gives up on a message.
     async fn run(&self, case: &Case, must_be_done: bool) -> Result<Trace, String> {
         let outer = self.snapshot.original();
-        let (calls, requests) = (outer.fake::<Calls>().total(), outer.wire().count());
+        let calls = outer.fake::<Calls>().total();
+        let requests = outer.wire().count();
         let mut run = self.start(case).await?;
         let mut end = Box::pin(self.judge(&mut run, case, must_be_done)).await;
         if self.snapshot.decide_time(&run.log.sandbox) {
@@ -166,12 +167,12 @@ where
             end = Box::pin(self.judge(&mut run, case, must_be_done)).await;
         }
         let has_missed = end.as_ref().is_ok_and(|trace| !trace.met_its_faults);
-        if let Some(cold) = case.as_planned().filter(|_| has_missed) {
+        if has_missed && let Some(cold) = case.as_planned() {
             run = self.start(&cold).await?;
             end = Box::pin(self.judge(&mut run, &cold, must_be_done)).await;
         }
         let gaps = &self.gaps;
-        gaps.of_answers(case, &run.log.history);
+        gaps.note_answers(case, &run.log.history);
         gaps.note(
             Gap::NotSentAgain,
             self.not_running.iter().any(|id| run.log.has_completed(id)),
@@ -197,14 +198,14 @@ where
         if outer.fake::<Calls>().total() > calls {
             return Err(OUTER_CALLS.to_owned());
         }
-        end = end.map_err(|problem| problem + &gaps.of_wiring());
+        end = end.map_err(|problem| problem + &gaps.wiring_hints());
         if let Ok(trace) = &mut end
             && shows_history()
         {
             trace.history = Some(run.log.describe().await);
         }
         if end.is_ok() && case.is_plain() && self.without_a_fault.get().is_none() {
-            let tables = Tables::of(&run.log.sandbox).await;
+            let tables = Tables::read(&run.log.sandbox).await;
             self.without_a_fault.get_or_init(|| tables);
         }
         run.log.explain(end, self.without_a_fault.get()).await
@@ -218,7 +219,8 @@ where
         self.drain(&mut first, plain, &Receives::USUAL).await?;
         let held = self.check_invariant(&first.log.sandbox).await;
         first.log.explain(held, self.without_a_fault.get()).await?;
-        let (mut second, mut third) = (self.start(plain).await?, self.start(plain).await?);
+        let mut second = self.start(plain).await?;
+        let mut third = self.start(plain).await?;
         // The user's `function` may reset the shared state, so check after building it, too.
         drop((self.set_up)(second.log.sandbox.clone(), plain.mode));
         if self.still_holds(&first.log.sandbox).await {
@@ -269,7 +271,7 @@ where
             // that the ids are random in each run.
             ids.len() > once.len() || (!ids.is_subset(&once) && !ids.is_disjoint(&once))
         };
-        let twice = Case::new(mode, Order::of(Sequence::Twice));
+        let twice = Case::new(mode, Order::new(Sequence::Twice));
         if !self.record_ids(&twice).await.is_ok_and(has_more) {
             return;
         }
@@ -314,7 +316,7 @@ where
             matches!(self.input, Input::Invocations(_)) && trace.completions.len() == 1;
         let has_one_key = case.is_plain() && (is_one_event || run.log.record_ids().len() == 1);
         let can_race = !has_one_key && self.input.can_run_apart();
-        self.gaps.of_requests(&trace.requests, can_race);
+        self.gaps.note_requests(&trace.requests, can_race);
         self.gaps.note(
             Gap::UnseenCalls,
             case.is_plain() && run.log.has_unseen_calls(),
@@ -322,7 +324,9 @@ where
         if run.log.history.is_empty() && matches!(feed, Feed::Stream { .. }) {
             return Err(TOO_OLD.to_owned());
         }
-        if let Some(cause) = run.log.why_nothing_ran().filter(|_| case.is_plain()) {
+        if let Some(cause) = run.log.why_nothing_ran()
+            && case.is_plain()
+        {
             return Err(cause.to_owned());
         }
         if must_be_done && !trace.are_done {
@@ -336,7 +340,7 @@ where
                 } else {
                     ""
                 };
-                let times = receives.of_all + receives.spare;
+                let times = receives.base + receives.spare;
                 format!(
                     "messages were not done: they failed permanently, or in all {times} deliveries{hint}"
                 )
@@ -374,7 +378,7 @@ where
             if case.is_plain() {
                 order.spread = Spread::Alone;
             }
-            let mut feed = done.feed(&run.log.sandbox, order, &Receives::of_each(1));
+            let mut feed = done.feed(&run.log.sandbox, order, &Receives::new(1));
             let pause = run.log.sandbox.visibility_timeout();
             run.log.sandbox.advance(match &feed {
                 Feed::Stream { stream, .. } => pause.min(stream.time_left()),
@@ -411,7 +415,7 @@ where
             _ if !case.retries_early() => {}
             // These retries fail while the lease holds. The kit's limit must not end them early, so
             // only the stream's own limits apply.
-            Input::Stream(..) => receives.of_all += Pauses::within(sandbox.visibility_timeout()),
+            Input::Stream(..) => receives.base += Pauses::within(sandbox.visibility_timeout()),
             _ => receives.spare += 1,
         }
         receives
@@ -432,9 +436,10 @@ where
         while let Some(events) = feed.next(&sandbox) {
             let injection = case.injection_in(run.log.history.len());
             let answers = self.deliver(run, case, events, injection).await?;
-            let (follow_up, delivered) = (FollowUp::after(injection), feed.last_delivered());
+            let follow_up = FollowUp::after(injection);
+            let delivered = feed.last_delivered();
             let is_at_once = follow_up == FollowUp::RetryAtOnce;
-            if let Some((retry_window, gap)) = self.retry_window.filter(|_| is_at_once) {
+            if is_at_once && let Some((retry_window, gap)) = self.retry_window {
                 let lease = Box::pin(sandbox.longest_lease()).await;
                 self.gaps
                     .note(gap, lease.as_secs() > retry_window.as_secs());
@@ -461,7 +466,7 @@ where
                 tokio::time::sleep(OVER_A_SECOND).await;
             }
             let has_come = |awaited: &mut Vec<String>| {
-                awaited.retain(|one| !delivered.contains(one));
+                awaited.retain(|id| !delivered.contains(id));
                 awaited.is_empty()
             };
             if stalled.take_if(has_come).is_some() {
@@ -530,7 +535,11 @@ where
         event: &Value,
     ) -> Result<Pin<Box<Work>>, String> {
         let may_be_warm = run.log.history.len() >= case.cold_starts;
-        let warm = case.warm_environments().filter(|_| may_be_warm);
+        let warm = if may_be_warm {
+            case.warm_environments()
+        } else {
+            None
+        };
         let function = match warm.and_then(|all| run.functions.len().checked_sub(all)) {
             Some(longest_idle) => run.functions.remove(longest_idle),
             None => (self.set_up)(run.log.sandbox.clone(), case.mode)
@@ -549,7 +558,7 @@ where
 
     async fn check_between(&self, sandbox: &Sandbox, delivery: usize) -> Result<(), String> {
         for check in &self.checks {
-            let held = verdict::of(async { check.0(sandbox.clone()).await }).await;
+            let held = verdict::run_check(async { check.0(sandbox.clone()).await }).await;
             held.map_err(|problem| {
                 format!("the check after delivery {delivery} fails: {problem}")
             })?;
@@ -563,7 +572,7 @@ where
         #[cfg(not(feature = "outbox"))]
         let relayed = Ok::<_, TestError>(());
         let accesses = sandbox.accesses();
-        let held = verdict::of(async { (self.invariant)(sandbox.clone()).await }).await;
+        let held = verdict::run_check(async { (self.invariant)(sandbox.clone()).await }).await;
         let is_blind = sandbox.accesses() == accesses;
         self.gaps.note(Gap::BlindInvariant, is_blind);
         self.gaps.note(Gap::RelayFailed, relayed.is_err());

@@ -94,7 +94,7 @@ impl Timeline {
     /// Returns the lines of each section under its heading. Consecutive deliveries with the same
     /// lines are shown once.
     fn lines(&self) -> Vec<Line> {
-        let names = Names::of(self.0.iter().flat_map(|section| &section.events));
+        let names = Names::from_events(self.0.iter().flat_map(|section| &section.events));
         let sections = self
             .0
             .iter()
@@ -103,7 +103,9 @@ impl Timeline {
             .filter(|(delivery, lines)| delivery.is_some() || !lines.is_empty())
             .collect();
         let mut all = Vec::new();
-        for same in sections.chunk_by(|one, next| one.0.and(next.0).is_some() && one.1 == next.1) {
+        for same in sections
+            .chunk_by(|section, next| section.0.and(next.0).is_some() && section.1 == next.1)
+        {
             let (first, lines) = &same[0];
             all.push(Line::Heading(match (first, same.len()) {
                 (Some(first), 1) => format!("delivery {first}:"),
@@ -132,7 +134,8 @@ impl fmt::Display for Timeline {
         if !lines.is_empty() {
             f.write_str("\n\nWhat happened:")?;
         }
-        let (mut errors, mut is_in_a_gap) = (BTreeSet::new(), false);
+        let mut errors = BTreeSet::new();
+        let mut is_in_a_gap = false;
         for (at, line) in lines.iter().enumerate() {
             let is_kept = shows_history() || at < KEPT_LINES || at + KEPT_LINES >= lines.len();
             let text = match line {
@@ -161,7 +164,7 @@ impl Section {
         let mut lines: Vec<Line> = self
             .events
             .iter()
-            .flat_map(|event| names.line_of(event))
+            .flat_map(|event| names.describe_event(event))
             .collect();
         if self.has_copy {
             let text =
@@ -172,7 +175,7 @@ impl Section {
         // Merge repeated lines, because the retries of a request during an outage would fill the
         // screen.
         let once = lines
-            .chunk_by(|one, next| one == next)
+            .chunk_by(|line, next| line == next)
             .map(|same| match same {
                 [Line::Plain(text), _, ..] => Line::Plain(format!("{text} ({} times)", same.len())),
                 _ => same[0].clone(),
@@ -194,7 +197,7 @@ struct Names {
 }
 
 impl Names {
-    fn of<'e>(events: impl Iterator<Item = &'e Event>) -> Self {
+    fn from_events<'e>(events: impl Iterator<Item = &'e Event>) -> Self {
         let mut names = Self::default();
         for event in events {
             match event {
@@ -202,7 +205,7 @@ impl Names {
                     names
                         .record_ids
                         .extend(sent.first_id()["S"].as_str().map(str::to_owned));
-                    names.steps.extend(step_of(sent));
+                    names.steps.extend(step_name(sent));
                 }
                 Event::Call { name, key, .. } => {
                     names.calls.insert(name.clone());
@@ -215,7 +218,7 @@ impl Names {
         names
     }
 
-    fn line_of(&self, event: &Event) -> Option<Line> {
+    fn describe_event(&self, event: &Event) -> Option<Line> {
         let text = match event {
             Event::Request(sent) => self.request(sent)?,
             Event::Call { name, key, end } => {
@@ -251,13 +254,13 @@ impl Names {
 
     fn request(&self, sent: &Sent) -> Option<String> {
         if let Some(fault) = &sent.fault {
-            let request = &name_of(sent);
+            let request = &describe_request(sent);
             return Some(format!("FAULT: {}", FaultSentence { request, fault }));
         }
         if let Some(messages) = sent.messages() {
             let bodies: Vec<_> = messages
                 .iter()
-                .filter_map(|one| one["MessageBody"].as_str())
+                .filter_map(|message| message["MessageBody"].as_str())
                 .collect();
             let sender = if sent.is_own() {
                 "the handler"
@@ -266,7 +269,7 @@ impl Names {
             };
             return Some(format!(
                 "{sender} sends to {}: {}",
-                target_of(sent),
+                describe_target(sent),
                 bodies.join(", ")
             ));
         }
@@ -274,14 +277,21 @@ impl Names {
             return Some(format!(
                 "the handler sends {} to {}",
                 sent.operation,
-                target_of(sent)
+                describe_target(sent)
             ));
         }
-        let (id, step) = (sent.first_id()["S"].as_str()?, step_of(sent)?);
+        let id = sent.first_id()["S"].as_str()?;
+        let step = step_name(sent)?;
         // If a fake was called with the step's key, the line of that call already shows the step
         // and its result.
         let is_news = !sent.is_label() && !self.keys.contains(&downstream_key(id, &step));
-        is_news.then(|| format!("{}: step {step:?} returns {}", subject(id), result_of(sent)))
+        is_news.then(|| {
+            format!(
+                "{}: step {step:?} returns {}",
+                subject(id),
+                step_result(sent)
+            )
+        })
     }
 
     fn end(&self, report: &Reported) -> Line {
@@ -298,14 +308,14 @@ impl Names {
             None => format!("{who}: {}", report.outcome),
         } + &report.after_reruns();
         match &report.error {
-            Some(error) => Line::Failure(end, self.with_names_of_steps(error)),
+            Some(error) => Line::Failure(end, self.with_step_names(error)),
             None => Line::Plain(end),
         }
     }
 
     /// Replaces the hashes of step names in an error with the names. The library hashes them,
     /// because errors end up in logs.
-    fn with_names_of_steps(&self, error: &str) -> String {
+    fn with_step_names(&self, error: &str) -> String {
         self.steps
             .union(&self.calls)
             .fold(error.to_owned(), |error, step| {
@@ -331,15 +341,22 @@ fn subject(record_id: &str) -> String {
 }
 
 /// Returns how the timeline names a request, such as `the commit of message "o-1"`.
-fn name_of(sent: &Sent) -> String {
+fn describe_request(sent: &Sent) -> String {
     let of = sent.first_id()["S"]
         .as_str()
-        .map(|id| format!(" of {}", subject(id)));
-    let of = of.unwrap_or_default();
-    match (sent.request, step_of(sent)) {
-        _ if sent.is_own() => format!("the handler's {} to {}", sent.operation, target_of(sent)),
-        _ if sent.is_by_version => format!("the commit to {}", target_of(sent)),
-        (Request::Outbox, _) => format!("the outbox's {} to {}", sent.operation, target_of(sent)),
+        .map_or_default(|id| format!(" of {}", subject(id)));
+    match (sent.request, step_name(sent)) {
+        _ if sent.is_own() => format!(
+            "the handler's {} to {}",
+            sent.operation,
+            describe_target(sent)
+        ),
+        _ if sent.is_by_version => format!("the commit to {}", describe_target(sent)),
+        (Request::Outbox, _) => format!(
+            "the outbox's {} to {}",
+            sent.operation,
+            describe_target(sent)
+        ),
         _ if sent.is_note_of_a_run() => format!("the write that notes a `run` in the record{of}"),
         (_, Some(step)) if sent.is_label() => format!("the write that announces step {step:?}{of}"),
         (_, Some(step)) => format!("the write that saves step {step:?}{of}"),
@@ -348,7 +365,7 @@ fn name_of(sent: &Sent) -> String {
 }
 
 /// Returns the queue or the tables of a request.
-fn target_of(sent: &Sent) -> String {
+fn describe_target(sent: &Sent) -> String {
     let tables: BTreeSet<_> = sent.all_tables().into_iter().collect();
     match sent.body["QueueUrl"]
         .as_str()
@@ -360,17 +377,19 @@ fn target_of(sent: &Sent) -> String {
 }
 
 /// Returns the name of the step that a request announces or saves.
-fn step_of(sent: &Sent) -> Option<String> {
+fn step_name(sent: &Sent) -> Option<String> {
     if sent.is_label() {
-        let ends: Map<String, Value> = serde_json::from_str(result_of(sent)).ok()?;
+        let ends: Map<String, Value> = serde_json::from_str(step_result(sent)).ok()?;
         return ends.keys().next().cloned();
     }
+    if sent.request != Request::Step {
+        return None;
+    }
     let name = sent.body["ExpressionAttributeNames"]["#name"].as_str();
-    name.filter(|_| sent.request == Request::Step)
-        .map(str::to_owned)
+    name.map(str::to_owned)
 }
 
-fn result_of(step: &Sent) -> &str {
+fn step_result(step: &Sent) -> &str {
     step.body["ExpressionAttributeValues"][":result"]["S"]
         .as_str()
         .unwrap_or_default()

@@ -17,7 +17,7 @@ const POLLS: u32 = 50;
 
 /// An invocation that has outlasted its timeout and sent more requests than this is taken to be in
 /// an endless loop.
-const MOST_REQUESTS: usize = 2000;
+const MAX_REQUESTS: usize = 2000;
 
 /// Runs an invocation. It fails if the function waits for its whole timeout, in real time.
 ///
@@ -26,7 +26,8 @@ pub(super) async fn supervise<T>(
     sandbox: &Sandbox,
     work: Pin<&mut impl Future<Output = T>>,
 ) -> Result<Result<T, Stop>, String> {
-    let (wire, timeout) = (sandbox.wire(), sandbox.function_timeout());
+    let wire = sandbox.wire();
+    let timeout = sandbox.function_timeout();
     let work = pin!(async {
         let end = AssertUnwindSafe(work).catch_unwind().await;
         if wire.has_crashed_at_a_call() {
@@ -35,8 +36,10 @@ pub(super) async fn supervise<T>(
         end.unwrap_or_else(|panic| resume_unwind(panic))
     });
     let mut work = pin!(wire.run(work));
-    let (before, mut polls, mut idle) = (wire.count(), 0, 0);
-    while idle < POLLS && (polls < POLLS || wire.count() - before <= MOST_REQUESTS) {
+    let before = wire.count();
+    let mut polls = 0;
+    let mut idle = 0;
+    while idle < POLLS && (polls < POLLS || wire.count() - before <= MAX_REQUESTS) {
         if let Ok(end) = tokio::time::timeout(timeout / POLLS, work.as_mut()).await {
             return Ok(end);
         }

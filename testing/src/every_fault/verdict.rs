@@ -22,7 +22,9 @@ thread_local! {
 }
 
 /// Runs a check, and returns its error or its panic as text.
-pub(super) async fn of(check: impl Future<Output = Result<(), TestError>>) -> Result<(), String> {
+pub(super) async fn run_check(
+    check: impl Future<Output = Result<(), TestError>>,
+) -> Result<(), String> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let earlier = panic::take_hook();
@@ -47,11 +49,11 @@ pub(super) async fn of(check: impl Future<Output = Result<(), TestError>>) -> Re
     });
     match quietly.await {
         Ok(held) => held.map_err(|error| Failure::with_causes(&error)),
-        Err(panic) => Err(text_of(&*panic).to_owned() + &LOCATION.take().unwrap_or_default()),
+        Err(panic) => Err(panic_message(&*panic).to_owned() + &LOCATION.take().unwrap_or_default()),
     }
 }
 
-pub(super) fn text_of(panic: &dyn Any) -> &str {
+pub(super) fn panic_message(panic: &dyn Any) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied())
         .unwrap_or("it panicked")

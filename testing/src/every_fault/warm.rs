@@ -32,7 +32,8 @@ impl<S> Warm<S> {
     where
         S: Clone,
     {
-        let (warm, is_alone) = (self.clone(), batch["Records"][1].is_null());
+        let warm = self.clone();
+        let is_alone = batch["Records"][1].is_null();
         move || {
             if is_alone {
                 warm.clone()
@@ -57,6 +58,6 @@ impl<S> Warm<S> {
         };
         // The runtime reports a panic as the error of its invocation.
         let end = AssertUnwindSafe(work).catch_unwind().await;
-        end.unwrap_or_else(|panic| Err(format!("{PANICKED}: {}", verdict::text_of(&*panic))))
+        end.unwrap_or_else(|panic| Err(format!("{PANICKED}: {}", verdict::panic_message(&*panic))))
     }
 }

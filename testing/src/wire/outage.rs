@@ -91,11 +91,11 @@ impl Reach {
         let shares_target = (queue.is_some() && queue == other)
             || sent.all_tables().iter().any(|table| tables.contains(table));
         let id = sent.first_id();
-        let is_of_run = id["S"]
+        let belongs_to_run = id["S"]
             .as_str()
             .is_some_and(|text| text.contains(RUN) || id == first.first_id());
         match self {
-            _ if !sent.is_own() => self == Self::Service && queue.is_none() && is_of_run,
+            _ if !sent.is_own() => self == Self::Service && queue.is_none() && belongs_to_run,
             Self::Operation => shares_target && sent.operation == first.operation,
             Self::Tables => shares_target && sent.is_read() == first.is_read(),
             Self::Service => queue.is_some() == other.is_some(),

@@ -207,7 +207,7 @@ impl<'f> Player<'f> {
                     Request::Step if crash.sent.is_label() => "the start of a step".to_owned(),
                     Request::Step => "the result of a step".to_owned(),
                     Request::Other => "an item".to_owned(),
-                    request if crash.is_of_run => format!("the {request} of a `run` call"),
+                    request if crash.belongs_to_run => format!("the {request} of a `run` call"),
                     request => format!("its {request}"),
                 };
                 return Ok((
