@@ -74,8 +74,8 @@ impl Calls {
         let Some(wire) = self.state().wire.clone() else {
             return self.state().calls.push(call);
         };
-        if wire.passes(CallPoint::of_calls(Side::Before, &call.name)) {
-            let after = CallPoint::of_calls(Side::After, &call.name);
+        if wire.passes(CallPoint::infallible(Side::Before, &call.name)) {
+            let after = CallPoint::infallible(Side::After, &call.name);
             wire.note_event(|| Event::call(&call.name, &call.key, "it is counted".to_owned()));
             self.state().calls.push(call);
             wire.passes(after);

@@ -102,7 +102,7 @@ impl Provider {
     {
         let key = key.into();
         let note = |end: String| self.wire.note_event(|| Event::call(name, &key, end));
-        let point = |side| CallPoint::of_provider(side, name);
+        let point = |side| CallPoint::fallible(side, name);
 
         if !self.wire.passes(point(Side::Before)) || self.wire.fails_call() {
             note("FAULT: the connection is refused, and the call has no effect".to_owned());

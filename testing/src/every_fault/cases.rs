@@ -306,7 +306,7 @@ impl ObservedRequest {
 /// Removes the time from the name of the label that announces a step, and the hash of the record's
 /// id from the label that notes a `run`. Both differ between runs.
 fn without_what_varies(name: &str) -> &str {
-    let varies = name.starts_with("%label#ended#begun#") || name.starts_with(wire::NOTE_OF_A_RUN);
+    let varies = name.starts_with("%label#ended#begun#") || name.starts_with(wire::RUN_NOTE_PREFIX);
     if varies && let Some((start, _)) = name.rsplit_once('#') {
         start
     } else {

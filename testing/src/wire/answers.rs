@@ -119,7 +119,8 @@ pub(super) fn split(sent: &Sent, fault: &Fault) -> Option<(Value, Value)> {
     }
     // Sort the tables by name, because the SDK writes them in a random order.
     let tables: BTreeMap<_, _> = sent.body["RequestItems"].as_object()?.iter().collect();
-    let (mut processed, mut rest) = (Map::new(), Map::new());
+    let mut processed = Map::new();
+    let mut rest = Map::new();
     for (name, table) in tables {
         let pointer = if table.is_array() { "" } else { "/Keys" };
         let (ones, others) = split_list(table.pointer(pointer)?.as_array()?);

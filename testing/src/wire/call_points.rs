@@ -22,7 +22,7 @@ pub(crate) struct CallPoint {
 }
 
 impl CallPoint {
-    pub(crate) fn of_calls(side: Side, call: &str) -> Self {
+    pub(crate) fn infallible(side: Side, call: &str) -> Self {
         Self {
             side,
             call: call.to_owned(),
@@ -30,10 +30,10 @@ impl CallPoint {
         }
     }
 
-    pub(crate) fn of_provider(side: Side, call: &str) -> Self {
+    pub(crate) fn fallible(side: Side, call: &str) -> Self {
         Self {
             can_fail: true,
-            ..Self::of_calls(side, call)
+            ..Self::infallible(side, call)
         }
     }
 }
@@ -90,7 +90,7 @@ impl Wire {
     /// Stops recording call points, and returns those that the function has reached.
     pub(crate) fn take_call_points(&self) -> Vec<CallPoint> {
         let points = self.state().supervision.call_points.take();
-        points.map(|points| points.reached).unwrap_or_default()
+        points.map_or_default(|points| points.reached)
     }
 
     /// Records that the function has reached this point, and crashes it if the case plans a crash

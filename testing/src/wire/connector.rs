@@ -139,8 +139,10 @@ impl Wire {
         fault: &Fault,
         mut request: HttpRequest,
     ) -> Result<HttpResponse, ConnectorError> {
-        let Some((part, rest)) = split(sent, fault).filter(|_| request.uri().starts_with("http:"))
-        else {
+        if !request.uri().starts_with("http:") {
+            return unprocessed(sent);
+        }
+        let Some((part, rest)) = split(sent, fault) else {
             return unprocessed(sent);
         };
         let part = part.to_string();
@@ -174,7 +176,8 @@ struct Connector {
 
 impl HttpConnector for Connector {
     fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
-        let (inner, wire) = (self.inner.clone(), self.wire.clone());
+        let inner = self.inner.clone();
+        let wire = self.wire.clone();
         HttpConnectorFuture::new(async move {
             if !wire.may_send().await {
                 return crashed();
@@ -203,7 +206,7 @@ impl HttpConnector for Connector {
                 Some(Fault::CrashBefore | Fault::CrashAfter | Fault::CrashWhileOvertaken)
             );
             let answer = wire.carry(store, &sent, fault, request).await?;
-            if let Some(recorder) = recorder.filter(|_| !crashes) {
+            if !crashes && let Some(recorder) = recorder {
                 recorder.answered(&answer);
             }
             Ok(answer)

@@ -90,7 +90,7 @@ impl Arrival {
 }
 
 impl Reply {
-    pub(super) fn of(response: &HttpResponse) -> Self {
+    pub(super) fn from_response(response: &HttpResponse) -> Self {
         let body = response.body().bytes().unwrap_or_default();
         Self {
             status: response.status().as_u16(),
@@ -137,14 +137,14 @@ impl fmt::Display for Exchange {
         if let Some(invocation) = self.invocation {
             write!(f, "invocation {invocation}: ")?;
         }
-        let of_store = self.arrival.as_ref().map(|arrival| &arrival.answer);
-        match of_store {
+        let store_answer = self.arrival.as_ref().map(|arrival| &arrival.answer);
+        match store_answer {
             Some(answer) => write!(f, "{}: {answer}", self.sent)?,
             None => write!(f, "{}: not arrived", self.sent)?,
         }
         match &self.answer {
             None => f.write_str(", no answer"),
-            answer if answer.as_ref() == of_store => Ok(()),
+            answer if answer.as_ref() == store_answer => Ok(()),
             Some(answer) => write!(f, ", answered {answer}"),
         }
     }

@@ -38,7 +38,7 @@ impl Invocations {
     /// Registers a stalled request, and returns the channel that tells it to continue.
     pub(super) fn stall(&mut self, is_supervised: bool) -> oneshot::Receiver<()> {
         let (go_on, signal) = oneshot::channel();
-        let invocation = self.running.filter(|_| is_supervised);
+        let invocation = if is_supervised { self.running } else { None };
         self.stalled.push_back(Stall { invocation, go_on });
         if std::mem::take(&mut self.is_resumed_early) {
             self.resume_first();

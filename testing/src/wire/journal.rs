@@ -46,10 +46,6 @@ impl Wire {
 
     /// Takes the events since the last call of this method.
     pub(crate) fn take_events(&self) -> Vec<Event> {
-        self.state()
-            .journal
-            .as_mut()
-            .map(std::mem::take)
-            .unwrap_or_default()
+        self.state().journal.as_mut().map_or_default(std::mem::take)
     }
 }

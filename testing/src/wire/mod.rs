@@ -51,7 +51,7 @@ use crate::ManualClock;
 use crate::delivery_tag::DeliveryTag;
 
 /// The start of the name of the label with which a `run` notes its record in that of a handler.
-pub(crate) const NOTE_OF_A_RUN: &str = "%label#run#";
+pub(crate) const RUN_NOTE_PREFIX: &str = "%label#run#";
 
 /// An HTTP client for the AWS SDK that records each request and can inject faults.
 ///

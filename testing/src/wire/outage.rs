@@ -14,7 +14,7 @@ use super::{Fault, Request, Sent, Wire};
 
 /// An overload ends after this many retries of its first request, because a correct handler may
 /// retry forever.
-const MOST_RETRIES: usize = 50;
+const MAX_RETRIES: usize = 50;
 
 /// The part of a record's id that marks a call of `run`.
 pub(crate) const RUN: &str = "#%run#";
@@ -53,14 +53,14 @@ impl Plan {
             .min(self.timeout / 2);
         match (self.reach, first.is_own()) {
             (Reach::Operation, false) => Outage::OfRecord(first.first_id().clone(), 1),
-            (Reach::Tables, false) => Outage::OfRecord(first.first_id().clone(), MOST_RETRIES),
+            (Reach::Tables, false) => Outage::OfRecord(first.first_id().clone(), MAX_RETRIES),
             (Reach::Operation, true) if fault != self.fault => {
                 Outage::OfCall(call.to_owned(), fault)
             }
             (reach, _) => Outage::Overload {
                 first: Box::new(first.clone()),
                 fault,
-                retries_left: MOST_RETRIES,
+                retries_left: MAX_RETRIES,
                 repeats_exactly: false,
                 reach,
                 until: Instant::now() + time,
@@ -86,7 +86,7 @@ pub(crate) enum Reach {
 
 impl Reach {
     fn covers(self, first: &Sent, sent: &Sent) -> bool {
-        let [queue, other] = [first, sent].map(|one| one.body["QueueUrl"].as_str());
+        let [queue, other] = [first, sent].map(|request| request.body["QueueUrl"].as_str());
         let tables = first.all_tables();
         let shares_target = (queue.is_some() && queue == other)
             || sent.all_tables().iter().any(|table| tables.contains(table));
@@ -212,11 +212,11 @@ fn for_the_library() -> Fault {
 /// Returns whether a request looks like a retry of the first request. The bodies need not be equal,
 /// because a retry may carry a new timestamp.
 fn is_retry(sent: &Sent, first: &Sent, keys: &Keys) -> bool {
-    let of_first = keys.items(first);
+    let first_items = keys.items(first);
     let text = |sent: &Sent| {
         sent.partiql()
             .next()
-            .map(|(.., one)| one["Statement"].clone())
+            .map(|(.., statement)| statement["Statement"].clone())
     };
     let queue = &sent.body["QueueUrl"];
     let is_same_read = sent.is_read()
@@ -227,7 +227,10 @@ fn is_retry(sent: &Sent, first: &Sent, keys: &Keys) -> bool {
         || without_token(sent) == without_token(first)
         || (queue.is_string() && *queue == first.body["QueueUrl"])
         || text(sent).is_some_and(|own| Some(own) == text(first))
-        || keys.items(sent).iter().any(|item| of_first.contains(item))
+        || keys
+            .items(sent)
+            .iter()
+            .any(|item| first_items.contains(item))
 }
 
 /// Returns the members of a request's body without its client token, which is new when a handler

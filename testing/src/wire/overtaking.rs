@@ -11,13 +11,13 @@ use super::Wire;
 
 /// The most rounds for which a slow request waits. There is a limit because another handler may
 /// poll forever.
-const MOST_ROUNDS: usize = 50;
+const MAX_ROUNDS: usize = 50;
 
 impl Wire {
     /// Waits until the process sends no other request, and waits for no slow reply.
     pub(super) async fn let_others_pass(&self) {
         let awaits_reply = || !self.state().slow_replies.is_empty();
-        for _ in 0..MOST_ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             let may_get_reply = awaits_reply();
             if self.is_quiet_round().await && !may_get_reply && !awaits_reply() {
                 return;
@@ -47,7 +47,7 @@ impl Wire {
     }
 
     async fn reply_when_quiet(self) {
-        for _ in 0..MOST_ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             if self.is_quiet_round().await {
                 break;
             }

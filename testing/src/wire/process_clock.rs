@@ -10,7 +10,7 @@ use super::Wire;
 
 /// The longest real time for which a pause waits for the answers to other requests. There is a
 /// limit because their futures may no longer be polled.
-const LONGEST_WAIT: Duration = Duration::from_secs(5);
+const MAX_WAIT: Duration = Duration::from_secs(5);
 
 /// A clock whose timers do not fire while their process is halted. Otherwise a spawned attempt
 /// would reach its deadline after a crash, and drop its handler.
@@ -34,14 +34,15 @@ impl Clock for ProcessClock {
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        let (sleep, wire) = (self.0.clock.sleep(duration), self.0.clone());
+        let sleep = self.0.clock.sleep(duration);
+        let wire = self.0.clone();
         let lets_others_go_first = duration.is_zero() && self.is_racing();
         Box::pin(async move {
             if lets_others_go_first {
                 tokio::task::yield_now().await;
-                let settled = tokio::time::timeout(LONGEST_WAIT, wire.settled());
+                let settled = tokio::time::timeout(MAX_WAIT, wire.settled());
                 if settled.await.is_err() {
-                    wire.clock.advance(LONGEST_WAIT);
+                    wire.clock.advance(MAX_WAIT);
                 }
             }
             sleep.await;
@@ -58,7 +59,8 @@ impl Clock for ProcessClock {
     }
 
     fn __timeout(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        let (timeout, process) = (self.0.clock.__timeout(duration), self.0.process.clone());
+        let timeout = self.0.clock.__timeout(duration);
+        let process = self.0.process.clone();
         Box::pin(async move {
             timeout.await;
             process.goes_on().await;

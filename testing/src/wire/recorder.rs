@@ -26,12 +26,11 @@ impl Wire {
     /// DynamoDB answered them. A request that has not arrived is listed at the point where it was
     /// sent.
     pub fn history(&self) -> Vec<Exchange> {
-        let all = self
+        let mut all = self
             .state()
             .history
             .as_ref()
-            .map(|kept| kept.exchanges.clone());
-        let mut all = all.unwrap_or_default();
+            .map_or_default(|kept| kept.exchanges.clone());
         all.sort_by_key(|(tick, _)| *tick);
         all.into_iter().map(|(_, exchange)| exchange).collect()
     }
@@ -40,12 +39,14 @@ impl Wire {
     /// `None` if no history is kept.
     pub(super) fn recorder(&self, sent: &Sent, store: &SharedHttpConnector) -> Option<Recorder> {
         let mut state = self.state();
-        let invocation = state
-            .invocations
-            .running
-            .filter(|_| state.supervision.runs > 0);
+        let invocation = if state.supervision.runs > 0 {
+            state.invocations.running
+        } else {
+            None
+        };
         let history = state.history.as_mut()?;
-        let (at, tick) = (history.exchanges.len(), history.tick());
+        let at = history.exchanges.len();
+        let tick = history.tick();
         let exchange = Exchange {
             invocation,
             sent: sent.clone(),
@@ -73,7 +74,9 @@ pub(super) struct Recorder {
 impl Recorder {
     /// Notes the answer that the sender gets.
     pub(super) fn answered(&self, answer: &HttpResponse) {
-        self.edit(|history| history.exchanges[self.at].1.answer = Some(Reply::of(answer)));
+        self.edit(|history| {
+            history.exchanges[self.at].1.answer = Some(Reply::from_response(answer))
+        });
     }
 
     async fn arrived(&self, answer: Reply) -> Option<()> {
@@ -98,7 +101,7 @@ impl HttpConnector for Recorder {
         let recorder = self.clone();
         HttpConnectorFuture::new(async move {
             let answer = whole(recorder.store.call(request).await?).await?;
-            recorder.arrived(Reply::of(&answer)).await;
+            recorder.arrived(Reply::from_response(&answer)).await;
             Ok(answer)
         })
     }

@@ -170,9 +170,10 @@ impl Sent {
 
     /// Returns the entries of a `SendMessageBatch`, or `None` for any other request.
     pub(crate) fn messages(&self) -> Option<&Vec<Value>> {
-        self.body["Entries"]
-            .as_array()
-            .filter(|_| self.operation == "SendMessageBatch")
+        if self.operation != "SendMessageBatch" {
+            return None;
+        }
+        self.body["Entries"].as_array()
     }
 
     /// Returns the verb, the table and the JSON of each PartiQL statement.
@@ -210,9 +211,9 @@ impl Sent {
     }
 
     /// Returns whether the request notes in a handler's record that a `run` has begun a step.
-    pub(crate) fn is_note_of_a_run(&self) -> bool {
+    pub(crate) fn is_run_note(&self) -> bool {
         let name = self.body["ExpressionAttributeNames"]["#name"].as_str();
-        self.is_label() && name.is_some_and(|name| name.starts_with(super::NOTE_OF_A_RUN))
+        self.is_label() && name.is_some_and(|name| name.starts_with(super::RUN_NOTE_PREFIX))
     }
 
     /// Returns the actions of a transaction; none for any other request.
@@ -277,13 +278,13 @@ impl Request {
             || url.split(['/', '-', '_', '.']).any(|word| word == "dead");
         let attributes = &body["Entries"][0]["MessageAttributes"];
         let identity = attributes[Delivery::IDENTITY_ATTRIBUTE]["StringValue"].as_str();
-        let is_of_outbox = identity
+        let is_from_outbox = identity
             .and_then(|id| id.split('-').next())
             .is_some_and(is_token);
         match attributes.as_object() {
             Some(all) if all.keys().eq([Delivery::IDENTITY_ATTRIBUTE]) => Self::Outbox,
             // A dead letter keeps the original message id that it got from an outbox.
-            _ if is_of_outbox && !is_for_dead_letters => Self::Outbox,
+            _ if is_from_outbox && !is_for_dead_letters => Self::Outbox,
             _ if operation.starts_with("SendMessage") && !is_for_dead_letters => Self::Other,
             _ => Self::Queue,
         }
@@ -292,9 +293,9 @@ impl Request {
     /// Returns the kind of a request. `records` names the idempotency table.
     #[doc(hidden)]
     pub fn of(operation: &str, body: &Value, records: &str) -> Self {
-        let is_of_records = |part: &Value| part["TableName"] == records;
+        let targets_records = |part: &Value| part["TableName"] == records;
         if operation == "TransactWriteItems" {
-            return if actions(body).any(is_of_records) {
+            return if actions(body).any(targets_records) {
                 Self::Commit
             } else {
                 Self::Other
@@ -309,7 +310,7 @@ impl Request {
         if body["TableName"] == OUTBOX || body["RequestItems"].get(OUTBOX).is_some() {
             return Self::Outbox;
         }
-        if !is_of_records(body) {
+        if !targets_records(body) {
             return Self::Other;
         }
         let takes_the_key = || {

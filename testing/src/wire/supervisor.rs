@@ -195,7 +195,8 @@ impl Wire {
     pub(super) async fn lock_requests(&self) -> Option<OwnedMutexGuard<()>> {
         let request_lock = self.state().supervision.request_lock.clone()?;
         let taken = || self.state().supervision.locks_taken;
-        let (mut lock, mut idle) = (pin!(request_lock.lock_owned()), 0);
+        let mut lock = pin!(request_lock.lock_owned());
+        let mut idle = 0;
         while idle < IDLE_POLLS {
             let before = taken();
             if let Ok(lock) = tokio::time::timeout(POLL_INTERVAL, lock.as_mut()).await {
