@@ -313,7 +313,7 @@ impl EveryFault {
         Fut: Future<Output = Result<(), TestError>>,
     {
         let all: Vec<SqsMessage> = messages.into_iter().cloned().collect();
-        let snapshot = Snapshot::of(&self.sandbox).await?;
+        let snapshot = Snapshot::capture(&self.sandbox).await?;
         let mut previewed = Previewed::default();
         if let Some(mode) = self.options.modes.first() {
             loop {

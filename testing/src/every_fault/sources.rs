@@ -336,7 +336,7 @@ impl EveryFault {
             claims.push(mode.claim());
             is_new
         });
-        let snapshot = Snapshot::of(&self.sandbox).await?;
+        let snapshot = Snapshot::capture(&self.sandbox).await?;
         Ok(Test {
             checks: self.checks.clone(),
             shares_state: self.options.has_outside_state.into(),
@@ -352,7 +352,7 @@ pub(super) async fn invoke_with_batch<B: Send + 'static>(
     context: Context,
 ) -> Answer {
     let batch = sqs::batch(event["Records"].as_array().into_iter().flatten());
-    Answer::of(&service, batch, &context).await
+    Answer::from_service(&service, batch, &context).await
 }
 
 /// Invokes a function once for each event that waits in a batch of the queue.

@@ -72,12 +72,12 @@ impl Sandbox {
         }
         let items = items.into_iter().map(from_item);
         items.collect::<Result<_, _>>().map_err(|error| {
-            let what = format!(
+            let message = format!(
                 "an item in {:?} does not fit {}",
                 table.name,
                 type_name::<T>()
             );
-            Failure::because(what, &error)
+            Failure::because(message, &error)
         })
     }
 
@@ -140,11 +140,11 @@ impl Sandbox {
             let items = scan.consistent_read(true).into_paginator().items().send();
             Box::pin(items.collect::<Result<_, _>>()).await?
         };
-        items.sort_by(|one, other| {
+        items.sort_by(|left, right| {
             let orders = table
                 .key
                 .iter()
-                .map(|name| order(one.get(name), other.get(name)));
+                .map(|name| order(left.get(name), right.get(name)));
             orders.fold(Ordering::Equal, Ordering::then)
         });
         Ok(items)
@@ -223,14 +223,14 @@ pub(super) fn advice_for_table(name: &str) -> String {
 }
 
 /// Compares two values of a key attribute.
-fn order(one: Option<&AttributeValue>, other: Option<&AttributeValue>) -> Ordering {
-    match one.zip(other) {
-        Some((AttributeValue::S(one), AttributeValue::S(other))) => one.cmp(other),
-        Some((AttributeValue::N(one), AttributeValue::N(other))) => {
+fn order(left: Option<&AttributeValue>, right: Option<&AttributeValue>) -> Ordering {
+    match left.zip(right) {
+        Some((AttributeValue::S(left), AttributeValue::S(right))) => left.cmp(right),
+        Some((AttributeValue::N(left), AttributeValue::N(right))) => {
             // Long whole numbers, such as nanoseconds, can be equal as floats.
             let number = |text: &str| (text.parse::<f64>().ok(), text.parse::<i128>().ok());
-            number(one)
-                .partial_cmp(&number(other))
+            number(left)
+                .partial_cmp(&number(right))
                 .unwrap_or(Ordering::Equal)
         }
         _ => Ordering::Equal,

@@ -157,12 +157,13 @@ impl Sandbox {
     where
         B: Send + 'static,
     {
-        let (wire, reports) = (&self.0.wire, &self.0.reports);
+        let wire = &self.0.wire;
+        let reports = &self.0.reports;
         let context = self.context();
         let ids = ids_of(&records);
         wire.take_own();
         reports.take_own();
-        let mut work = Box::pin(Answer::of(service, batch(&records), &context));
+        let mut work = Box::pin(Answer::from_service(service, batch(&records), &context));
         let answer = match wire.run_numbered(work.as_mut()).await {
             Ok(answer) => answer,
             Err((Stop::Stalled, number)) => {

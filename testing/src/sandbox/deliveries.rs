@@ -50,7 +50,7 @@ pub(crate) enum Answer {
 
 impl Answer {
     /// Invokes a service for SQS.
-    pub(crate) async fn of<B: Send + 'static>(
+    pub(crate) async fn from_service<B: Send + 'static>(
         service: &SqsService<B>,
         batch: SqsBatch,
         context: &Context,
@@ -103,7 +103,8 @@ impl Answer {
 impl Deliveries {
     /// Takes the reports and requests of the invocation that has just ended.
     pub(crate) fn new(sandbox: &Sandbox, ids: Vec<String>, answer: Answer) -> Self {
-        let (reports, requests) = (sandbox.reports().take_own(), sandbox.wire().take_own());
+        let reports = sandbox.reports().take_own();
+        let requests = sandbox.wire().take_own();
         let known: Vec<String> = sandbox
             .tables()
             .into_iter()

@@ -37,7 +37,7 @@ use crate::{DynamoDb, ManualClock, Mode, Reports};
 
 /// The timeout of the store's requests. The SDK measures it in real time, so it is long enough that
 /// a busy machine does not cause faults.
-const NO_REAL_TIMEOUT: Duration = Duration::from_secs(60);
+const NO_REAL_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Everything that your function needs in one test: tables in a DynamoDB for tests, a clock that
 /// you move, and a way to deliver messages and inject faults.

@@ -87,7 +87,8 @@ impl Sandbox {
         if !url.contains("://") {
             return Err(Failure::text(format!("{url:?} {NO_URL}")));
         }
-        let (copies, mut seen) = (self.sent_to(url), HashSet::new());
+        let copies = self.sent_to(url);
+        let mut seen = HashSet::new();
         let first = copies.iter().filter(|copy| seen.insert(copy.identity()));
         let bodies = first.map(|message| serde_json::from_str(message.body()));
         bodies.collect::<Result<_, _>>().map_err(|error| {
@@ -125,7 +126,7 @@ impl Sandbox {
         {
             // Wait out the five minutes in which a FIFO queue drops copies, because it would
             // otherwise hide a message that is sent twice.
-            self.advance(Duration::from_secs(5 * 60));
+            self.advance(Duration::from_mins(5));
             self.relay().await?;
             if self.has_rows(&table).await? {
                 return Err(Failure::text("a queue has not taken its messages"));

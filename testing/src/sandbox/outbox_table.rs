@@ -97,10 +97,12 @@ impl HttpClient for Creating<SharedHttpClient> {
 
 impl HttpConnector for Creating<SharedHttpConnector> {
     fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
-        let sandbox = self.table.needed_by.get().and_then(Weak::upgrade);
-        let Some(sandbox) = sandbox.filter(|_| !self.table.created.initialized()) else {
+        let Some(sandbox) = self.table.needed_by.get().and_then(Weak::upgrade) else {
             return self.inner.call(request);
         };
+        if self.table.created.initialized() {
+            return self.inner.call(request);
+        }
         let inner = self.inner.clone();
         HttpConnectorFuture::new(async move {
             let created = Sandbox(sandbox).prepare_outbox().await;

@@ -33,7 +33,7 @@ enum Content {
 }
 
 impl Snapshot {
-    pub(crate) async fn of(sandbox: &Sandbox) -> Result<Self, TestError> {
+    pub(crate) async fn capture(sandbox: &Sandbox) -> Result<Self, TestError> {
         #[cfg(feature = "outbox")]
         sandbox.prepare_outbox().await?;
         let content = if sandbox.dynamodb().is_embedded() {

@@ -26,9 +26,8 @@ impl Timestamps {
     ) {
         let now = millis(now);
         for message in messages {
-            if let Some(age) = message
-                .age
-                .filter(|_| !self.known.contains_key(message.id()))
+            if let Some(age) = message.age
+                && !self.known.contains_key(message.id())
             {
                 self.last = (self.last + 1).clamp(now.saturating_sub(age), now);
                 self.known

@@ -51,7 +51,7 @@ impl<'f> Player<'f> {
         source: Source,
         set_up: SetUp<'f>,
     ) -> Result<Self, TestError> {
-        let snapshot = Snapshot::of(sandbox).await?;
+        let snapshot = Snapshot::capture(sandbox).await?;
         snapshot.keep_time();
         let no_input = Input::Messages(Messages::default());
         let no_invariant: NoInvariant = |_| ready(Ok(()));
