@@ -32,10 +32,9 @@ use crate::sqs::{self, QUEUE, SqsMessage};
 use crate::wire::{self, Request, Wire};
 
 /// The time for which a FIFO queue drops the copies of a message.
-const DEDUPLICATION: Duration = Duration::from_secs(5 * 60);
+const DEDUPLICATION: Duration = Duration::from_mins(5);
 
-/// The longest visibility timeout.
-const LONGEST_HIDING: Duration = Duration::from_secs(12 * 60 * 60);
+const MAX_VISIBILITY_TIMEOUT: Duration = Duration::from_hours(12);
 
 /// The real time that a long poll takes if it finds no message, so that an idle worker does not
 /// spin.
@@ -110,9 +109,7 @@ impl SqsApi {
     pub(crate) fn accepted(&self, url: &str) -> Vec<SqsMessage> {
         let state = self.state();
         let queue = state.by_url.get(url);
-        queue
-            .map(|queue| queue.messages.clone())
-            .unwrap_or_default()
+        queue.map_or_default(|queue| queue.messages.clone())
     }
 
     /// Creates a client whose requests go over this wire.
@@ -171,16 +168,17 @@ impl SqsApi {
 
     fn attributes(&self, body: &Value) -> (u16, Value) {
         let kind = if is_fifo(body) { ".fifo" } else { "" };
-        let (dead_letter_arn, receives) = (format!("{QUEUE}-dead{kind}"), 5);
+        let dead_letter_arn = format!("{QUEUE}-dead{kind}");
+        let receives = 5;
         #[cfg(feature = "worker")]
         let (dead_letter_arn, receives) = match self.redrive_policy(body) {
-            Some(policy) => (arn_of(&policy.dead_letter_url), policy.max_receive_count),
+            Some(policy) => (queue_arn(&policy.dead_letter_url), policy.max_receive_count),
             None => (dead_letter_arn, receives),
         };
         let policy = json!({ "deadLetterTargetArn": dead_letter_arn, "maxReceiveCount": receives });
         let attributes = json!({
             "RedrivePolicy": policy.to_string(),
-            "QueueArn": arn_of(body["QueueUrl"].as_str().unwrap_or_default()),
+            "QueueArn": queue_arn(body["QueueUrl"].as_str().unwrap_or_default()),
             "VisibilityTimeout": "30",
         });
         (200, json!({ "Attributes": attributes }))
@@ -188,14 +186,15 @@ impl SqsApi {
 
     fn change_visibility(&self, body: &Value) -> (u16, Value) {
         let entries = body["Entries"].as_array().map_or(&[][..], Vec::as_slice);
-        if let Some((code, message)) = refusals::of_request(entries, false) {
+        if let Some((code, message)) = refusals::check_request(entries, false) {
             return error(code, message);
         }
-        let (mut done, mut failed) = (Vec::new(), Vec::new());
+        let mut done = Vec::new();
+        let mut failed = Vec::new();
         for entry in entries {
             let handle = entry["ReceiptHandle"].as_str().unwrap_or_default();
             let timeout = entry["VisibilityTimeout"].as_u64().map(Duration::from_secs);
-            let timeout = timeout.filter(|timeout| *timeout <= LONGEST_HIDING);
+            let timeout = timeout.filter(|timeout| *timeout <= MAX_VISIBILITY_TIMEOUT);
             #[cfg(feature = "worker")]
             let timeout = timeout.filter(|timeout| self.hide(handle, *timeout));
             match timeout {
@@ -218,25 +217,28 @@ impl SqsApi {
 
     fn send(&self, body: &Value) -> (u16, Value) {
         let entries = body["Entries"].as_array().map_or(&[][..], Vec::as_slice);
-        if let Some((code, message)) = refusals::of_request(entries, is_fifo(body)) {
+        if let Some((code, message)) = refusals::check_request(entries, is_fifo(body)) {
             return error(code, message);
         }
         let url = body["QueueUrl"].as_str().unwrap_or_default();
         let are_dead = Request::to_sqs("SendMessageBatch", body) == Request::Queue;
-        let (mut taken, mut failed, mut state) = (Vec::new(), Vec::new(), self.state());
+        let mut taken = Vec::new();
+        let mut failed = Vec::new();
+        let mut state = self.state();
         for entry in entries {
             let id = &entry["Id"];
             // Do not validate a dead letter that the library has moved. Its contents come from the
             // test, which may use values that SQS would never deliver.
             let is_moved =
                 are_dead && entry["MessageAttributes"][Delivery::IDENTITY_ATTRIBUTE].is_object();
-            if !is_moved && let Some((code, message)) = refusals::of_entry(entry, is_fifo(body)) {
+            if !is_moved && let Some((code, message)) = refusals::check_entry(entry, is_fifo(body))
+            {
                 failed.push(refused(id, code, message));
                 continue;
             }
             let message = sent_as(entry);
             let first = state.by_url.entry(url.to_owned()).or_default().add(
-                &message.clone().field("eventSourceARN", arn_of(url)),
+                &message.clone().field("eventSourceARN", queue_arn(url)),
                 entry["MessageDeduplicationId"].as_str(),
                 self.clock.time(),
             );
@@ -275,7 +277,7 @@ fn refused(id: &Value, code: &str, message: &str) -> Value {
 }
 
 /// Returns the ARN of the queue with this URL's name, in the account of the sandbox.
-fn arn_of(url: &str) -> String {
+fn queue_arn(url: &str) -> String {
     let (account, _) = QUEUE.rsplit_once(':').unwrap_or_default();
     format!("{account}:{}", url.rsplit('/').next().unwrap_or(url))
 }

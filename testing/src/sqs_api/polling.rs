@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::{Map, Value, json};
 use tokio::sync::watch;
 
-use super::{LONGEST_HIDING, SqsApi, arn_of};
+use super::{MAX_VISIBILITY_TIMEOUT, SqsApi, queue_arn};
 use crate::clock::millis;
 use crate::sqs::{self, SqsMessage};
 
@@ -63,11 +63,11 @@ impl Waiting {
         dead.map(|queued| queued.message).collect()
     }
 
-    /// Hides up to `most` visible messages until `until`, and returns them as the API does. A FIFO
+    /// Hides up to `limit` visible messages until `until`, and returns them as the API does. A FIFO
     /// message group waits while one of its messages is hidden.
-    fn receive(&mut self, most: usize, now: SystemTime, until: SystemTime) -> Vec<Value> {
+    fn receive(&mut self, limit: usize, now: SystemTime, until: SystemTime) -> Vec<Value> {
         self.is_polled = true;
-        let group_of = |queued: &Queued| {
+        let group_id = |queued: &Queued| {
             queued
                 .message
                 .fifo_group()
@@ -77,12 +77,12 @@ impl Waiting {
             .messages
             .iter()
             .filter(|queued| queued.visible_at > now);
-        let blocked: HashSet<_> = hidden.filter_map(group_of).collect();
+        let blocked: HashSet<_> = hidden.filter_map(group_id).collect();
         let visible = self.messages.iter_mut().filter(|queued| {
             queued.visible_at <= now
-                && !group_of(queued).is_some_and(|group| blocked.contains(&group))
+                && !group_id(queued).is_some_and(|group| blocked.contains(&group))
         });
-        let received = visible.take(most).map(|queued| {
+        let received = visible.take(limit).map(|queued| {
             queued.receives += 1;
             queued.received_at = now;
             queued.visible_at = until;
@@ -99,7 +99,7 @@ impl Waiting {
 impl SqsApi {
     /// Adds a test's message to a queue.
     pub(crate) fn enqueue(&self, url: &str, message: &SqsMessage) {
-        let message = message.clone().field("eventSourceARN", arn_of(url));
+        let message = message.clone().field("eventSourceARN", queue_arn(url));
         self.with_queue(url, |queue| queue.push(&message, self.clock.time()));
     }
 
@@ -108,7 +108,7 @@ impl SqsApi {
     }
 
     pub(super) fn redrive_policy(&self, request: &Value) -> Option<RedrivePolicy> {
-        self.with_queue(url_of(request), |queue| queue.redrive_policy.clone())
+        self.with_queue(queue_url(request), |queue| queue.redrive_policy.clone())
     }
 
     pub(crate) fn undeleted(&self, url: &str) -> Vec<SqsMessage> {
@@ -126,21 +126,22 @@ impl SqsApi {
     }
 
     pub(super) fn is_polled(&self, request: &Value) -> bool {
-        self.with_queue(url_of(request), |queue| queue.is_polled)
+        self.with_queue(queue_url(request), |queue| queue.is_polled)
     }
 
     pub(super) fn receive(&self, request: &Value) -> (u16, Value) {
-        let most = request["MaxNumberOfMessages"].as_u64().unwrap_or(1);
+        let limit = request["MaxNumberOfMessages"].as_u64().unwrap_or(1);
         let hidden = Duration::from_secs(request["VisibilityTimeout"].as_u64().unwrap_or(30));
-        let (most, now) = (usize::try_from(most).unwrap_or(1), self.clock.time());
+        let limit = usize::try_from(limit).unwrap_or(1);
+        let now = self.clock.time();
         if let Some(policy) = self.redrive_policy(request) {
             let take = |queue: &mut Waiting| queue.take_dead_letters(policy.max_receive_count, now);
-            for message in self.with_queue(url_of(request), take) {
+            for message in self.with_queue(queue_url(request), take) {
                 self.enqueue(&policy.dead_letter_url, &message);
             }
         }
-        let messages = self.with_queue(url_of(request), |queue| {
-            queue.receive(most, now, now + hidden)
+        let messages = self.with_queue(queue_url(request), |queue| {
+            queue.receive(limit, now, now + hidden)
         });
         (200, json!({ "Messages": messages }))
     }
@@ -149,7 +150,7 @@ impl SqsApi {
         let mut deleted = Vec::new();
         for entry in request["Entries"].as_array().into_iter().flatten() {
             let handle = entry["ReceiptHandle"].as_str().unwrap_or_default();
-            self.with_queue(url_of(request), |queue| {
+            self.with_queue(queue_url(request), |queue| {
                 queue.messages.retain(|queued| !queued.has_handle(handle))
             });
             deleted.push(json!({ "Id": entry["Id"] }));
@@ -162,13 +163,14 @@ impl SqsApi {
     ///
     /// Returns `false` if the timeout would end more than 12 hours after the receive.
     pub(super) fn hide(&self, handle: &str, timeout: Duration) -> bool {
-        let (until, mut state) = (self.clock.time() + timeout, self.state());
+        let until = self.clock.time() + timeout;
+        let mut state = self.state();
         let all = state
             .by_url
             .values_mut()
             .flat_map(|queue| &mut queue.waiting.messages);
         for queued in all.filter(|queued| queued.has_handle(handle)) {
-            if until > queued.received_at + LONGEST_HIDING {
+            if until > queued.received_at + MAX_VISIBILITY_TIMEOUT {
                 return false;
             }
             queued.visible_at = until;
@@ -188,7 +190,7 @@ impl SqsApi {
     }
 }
 
-fn url_of(request: &Value) -> &str {
+fn queue_url(request: &Value) -> &str {
     request["QueueUrl"].as_str().unwrap_or_default()
 }
 

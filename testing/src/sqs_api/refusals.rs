@@ -6,9 +6,9 @@ use std::collections::HashSet;
 
 use serde_json::Value;
 
-const MOST_ENTRIES: usize = 10;
-const MOST_ATTRIBUTES: usize = 10;
-const MOST_BYTES: usize = 1024 * 1024;
+const MAX_ENTRIES: usize = 10;
+const MAX_ATTRIBUTES: usize = 10;
+const MAX_BYTES: usize = 1024 * 1024;
 
 const INVALID: &str = "InvalidParameterValue";
 
@@ -16,12 +16,12 @@ const INVALID: &str = "InvalidParameterValue";
 pub(super) type Refusal = (&'static str, &'static str);
 
 /// Returns the reason to refuse a whole request.
-pub(super) fn of_request(entries: &[Value], is_fifo: bool) -> Option<Refusal> {
+pub(super) fn check_request(entries: &[Value], is_fifo: bool) -> Option<Refusal> {
     let ids: HashSet<&str> = entries.iter().map(|entry| text(&entry["Id"])).collect();
     let one_lacks = |name| entries.iter().any(|entry| entry.get(name).is_none());
     Some(if entries.is_empty() {
         ("EmptyBatchRequest", "a request needs an entry")
-    } else if entries.len() > MOST_ENTRIES {
+    } else if entries.len() > MAX_ENTRIES {
         ("TooManyEntriesInBatchRequest", "the limit is 10 entries")
     } else if !ids.iter().all(|id| is_name(id, 80, b"-_")) {
         (
@@ -30,7 +30,7 @@ pub(super) fn of_request(entries: &[Value], is_fifo: bool) -> Option<Refusal> {
         )
     } else if ids.len() < entries.len() {
         ("BatchEntryIdsNotDistinct", "two entries have one id")
-    } else if entries.iter().map(bytes).sum::<usize>() > MOST_BYTES {
+    } else if entries.iter().map(bytes).sum::<usize>() > MAX_BYTES {
         ("BatchRequestTooLong", "the limit is 1 MiB")
     } else if is_fifo && one_lacks("MessageGroupId") {
         ("MissingParameter", "a FIFO queue needs a MessageGroupId")
@@ -42,13 +42,11 @@ pub(super) fn of_request(entries: &[Value], is_fifo: bool) -> Option<Refusal> {
 }
 
 /// Returns the reason to refuse one entry.
-pub(super) fn of_entry(entry: &Value, is_fifo: bool) -> Option<Refusal> {
+pub(super) fn check_entry(entry: &Value, is_fifo: bool) -> Option<Refusal> {
     let is_id =
         |id: &str| matches!(id.len(), 1..=128) && id.bytes().all(|byte| byte.is_ascii_graphic());
-    let (group, copy) = (
-        entry["MessageGroupId"].as_str(),
-        entry["MessageDeduplicationId"].as_str(),
-    );
+    let group = entry["MessageGroupId"].as_str();
+    let copy = entry["MessageDeduplicationId"].as_str();
     let delays = 0..=if is_fifo { 0 } else { 900 };
     Some(if !is_content(text(&entry["MessageBody"])) {
         (
@@ -67,7 +65,7 @@ pub(super) fn of_entry(entry: &Value, is_fifo: bool) -> Option<Refusal> {
             INVALID,
             "only a standard queue takes a delay, of up to 900 s",
         )
-    } else if attributes(entry).count() > MOST_ATTRIBUTES {
+    } else if attributes(entry).count() > MAX_ATTRIBUTES {
         (INVALID, "the limit is 10 message attributes")
     } else if !attributes(entry).all(is_attribute) {
         (
