@@ -351,7 +351,7 @@ impl Feed<'_> {
                     *may_be_held |= *count > 1;
                     // A batch that has reached its limit of deliveries is never finished. It blocks
                     // its shard, while the other shards continue.
-                    batches.extend((*count <= next.most_deliveries).then_some(next));
+                    batches.extend((*count <= next.max_deliveries).then_some(next));
                 }
                 if order.sequence == Sequence::Reversed {
                     batches.reverse();

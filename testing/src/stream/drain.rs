@@ -10,27 +10,28 @@ use super::record::Change;
 use super::{Stream, StreamBatch, shard};
 use crate::Sandbox;
 
-const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+const MIN_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_mins(1);
 
 /// The growing pauses between the attempts of a batch.
 pub(crate) struct Pauses(Duration);
 
 impl Pauses {
     pub(crate) fn new() -> Self {
-        Self(SHORTEST_PAUSE)
+        Self(MIN_PAUSE)
     }
 
     /// Returns the pause after one more failure.
     pub(crate) fn next(&mut self) -> Duration {
         let pause = self.0;
-        self.0 = (pause * 2).min(LONGEST_PAUSE);
+        self.0 = (pause * 2).min(MAX_PAUSE);
         pause
     }
 
     /// Returns the number of pauses in a row that fit into this time.
     pub(crate) fn within(mut time: Duration) -> u32 {
-        let (mut pauses, mut count) = (Self::new(), 0);
+        let mut pauses = Self::new();
+        let mut count = 0;
         while let Some(left) = time.checked_sub(pauses.next()) {
             (time, count) = (left, count + 1);
         }
@@ -65,7 +66,8 @@ impl Stream {
         sandbox: &Sandbox,
         mut function: impl AsyncFnMut(Value, Context) -> Result<Value, E>,
     ) -> usize {
-        let (mut invocations, mut pauses) = (0, Pauses::new());
+        let mut invocations = 0;
+        let mut pauses = Pauses::new();
         loop {
             while let Some(batch) = self.next_batch() {
                 invocations += 1;
@@ -110,10 +112,10 @@ impl Stream {
         was_paused
     }
 
-    /// Returns a copy of the stream that uses this sandbox's clock. `deliveries_of` returns how
+    /// Returns a copy of the stream that uses this sandbox's clock. `delivery_limit` returns how
     /// often the record with a sequence number may be delivered. If the stream's retries are
     /// limited, it discards a batch at the limit of its first record.
-    pub(crate) fn copy_in(&self, sandbox: &Sandbox, deliveries_of: impl Fn(&str) -> u32) -> Self {
+    pub(crate) fn copy_in(&self, sandbox: &Sandbox, delivery_limit: impl Fn(&str) -> u32) -> Self {
         let mut copy = self.clone();
         copy.clock = sandbox.clock().clone();
         // The sandbox's clock may start later, so shift the records to keep their age.
@@ -124,7 +126,7 @@ impl Stream {
             .unwrap_or_default();
         for record in copy.shards.iter_mut().flat_map(|shard| &mut shard.records) {
             record.arrived += later;
-            record.most_deliveries = deliveries_of(&record.sequence_number);
+            record.max_deliveries = delivery_limit(&record.sequence_number);
         }
         // The real time that earlier cases took must not make a record too old.
         copy.settings.max_record_age = self
@@ -151,7 +153,9 @@ impl Stream {
             let discarded = shard.records.iter().filter(|record| record.is_discarded);
             discarded.chain(shard.waiting())
         });
-        undone.map(|one| one.sequence_number.clone()).collect()
+        undone
+            .map(|record| record.sequence_number.clone())
+            .collect()
     }
 
     /// Returns a copy in which the records with these sequence numbers no longer wait.
@@ -167,7 +171,7 @@ impl Stream {
     /// for a claim until its `timeout`. Returns `None` if the retries are not limited.
     pub(crate) fn shortest_retries(&self, timeout: Duration) -> Option<Duration> {
         let retries = self.settings.max_retry_attempts?;
-        Some(SHORTEST_PAUSE * retries + timeout * retries.saturating_sub(1))
+        Some(MIN_PAUSE * retries + timeout * retries.saturating_sub(1))
     }
 
     /// Returns the time that can pass before a record is too old.

@@ -24,7 +24,7 @@ use self::shard::Shard;
 use crate::ManualClock;
 
 /// The time for which a stream keeps its records.
-const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
+const RETENTION: Duration = Duration::from_hours(24);
 
 /// A Kinesis stream, the stream of a DynamoDB table, or a Kafka topic, together with the event
 /// source mapping that delivers its records to your function.
@@ -104,7 +104,7 @@ pub struct StreamBatch {
     records: Range<usize>,
     event: Value,
     /// How often the batch may be delivered, which is the limit of its first record.
-    pub(crate) most_deliveries: u32,
+    pub(crate) max_deliveries: u32,
 }
 
 impl StreamBatch {
@@ -274,7 +274,7 @@ impl Stream {
             sequence_number: self.source.sequence_number(self.written),
             arrived: self.clock.time(),
             change,
-            most_deliveries: u32::MAX,
+            max_deliveries: u32::MAX,
             is_discarded: false,
         };
         let number = record.sequence_number.clone();
@@ -338,12 +338,14 @@ impl Stream {
             };
             self.delivered += 1;
             shard.under_way = Some(self.delivered);
-            let of_batch = shard.records.get(records.clone()).unwrap_or_default();
+            let batch_records = shard.records.get(records.clone()).unwrap_or_default();
             return Some(StreamBatch {
                 number: self.delivered,
                 shard: number,
-                event: self.source.batch(number, of_batch),
-                most_deliveries: of_batch.first().map_or(u32::MAX, |one| one.most_deliveries),
+                event: self.source.batch(number, batch_records),
+                max_deliveries: batch_records
+                    .first()
+                    .map_or(u32::MAX, |record| record.max_deliveries),
                 records,
             });
         }
@@ -369,7 +371,7 @@ impl Stream {
             responds_in_part,
             ..
         } = self.settings;
-        let retries = retries.map(|retries| retries.min(batch.most_deliveries - 1));
+        let retries = retries.map(|retries| retries.min(batch.max_deliveries - 1));
         let range = batch.records.clone();
         let records = shard.records.get(range.clone()).unwrap_or_default();
         let names = records

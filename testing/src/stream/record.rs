@@ -25,7 +25,7 @@ pub(super) struct Record {
     pub(super) change: Change,
     /// How often a batch that starts with this record may be delivered. Only a test under every
     /// fault sets a limit.
-    pub(super) most_deliveries: u32,
+    pub(super) max_deliveries: u32,
     pub(super) is_discarded: bool,
 }
 

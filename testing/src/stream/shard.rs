@@ -70,7 +70,7 @@ impl Shard {
     pub(super) fn remove(&mut self, is_removed: impl Fn(&Record) -> bool) {
         let removed = self
             .records
-            .extract_if(self.checkpoint.., |one| is_removed(one));
+            .extract_if(self.checkpoint.., |record| is_removed(record));
         if removed.count() > 0 {
             self.ends.clear();
         }
@@ -205,7 +205,8 @@ pub(super) fn split(shards: &mut Vec<Shard>, number: usize) {
     let Some(parent) = shards.get_mut(number).filter(|shard| !shard.is_closed) else {
         return;
     };
-    let (start, end) = (*parent.hashes.start(), *parent.hashes.end());
+    let start = *parent.hashes.start();
+    let end = *parent.hashes.end();
     if start == end {
         return;
     }
@@ -257,5 +258,7 @@ pub(super) fn spread(old: Vec<Shard>, count: u64) -> Vec<Shard> {
 
 /// Puts records into the order in which they were written.
 fn sort(records: &mut [Record]) {
-    records.sort_by_cached_key(|one| (one.sequence_number.len(), one.sequence_number.clone()));
+    records.sort_by_cached_key(|record| {
+        (record.sequence_number.len(), record.sequence_number.clone())
+    });
 }
