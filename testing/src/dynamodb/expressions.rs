@@ -26,7 +26,7 @@ const NAMES: &str = "ExpressionAttributeNames";
 const VALUES: &str = "ExpressionAttributeValues";
 
 const MAX_OPERATORS: usize = 300;
-const MAX_OPERANDS_OF_IN: usize = 100;
+const MAX_IN_OPERANDS: usize = 100;
 
 const TYPES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L", "M"];
 
@@ -175,7 +175,9 @@ fn check_condition<'a>(text: &'a str, values: &Values) -> Result<(), Fault<'a>> 
 
 fn check_predicate(predicate: &Predicate<'_>, values: &Values) -> Result<(), Fault<'static>> {
     let takes = |operator, operands: &[&Operand<'_>], fits: fn(&AttributeValue) -> bool| {
-        let mut given = operands.iter().filter_map(|one| one.value_in(values));
+        let mut given = operands
+            .iter()
+            .filter_map(|operand| operand.value_in(values));
         if given.all(fits) {
             Ok(())
         } else {
@@ -206,7 +208,7 @@ fn check_predicate(predicate: &Predicate<'_>, values: &Values) -> Result<(), Fau
                 _ => Ok(()),
             }
         }
-        Predicate::In(_, list) if list.len() > MAX_OPERANDS_OF_IN => {
+        Predicate::In(_, list) if list.len() > MAX_IN_OPERANDS => {
             Err(Fault::TooManyOperands(list.len()))
         }
         _ => Ok(()),

@@ -64,7 +64,8 @@ impl Raw {
 
     /// Returns the items of a table, with DynamoDB's types.
     pub(crate) async fn scan(&self, name: &str) -> Result<Vec<Value>, TestError> {
-        let (mut scan, mut items) = (json!({ "TableName": name }), Vec::new());
+        let mut scan = json!({ "TableName": name });
+        let mut items = Vec::new();
         loop {
             let mut page = self.ask("Scan", &scan).await?;
             if let Value::Array(more) = page["Items"].take() {
