@@ -119,14 +119,15 @@ impl Calls {
     /// Returns the number of calls with this name. At a service that ignores idempotency keys, each
     /// of them would take effect.
     pub fn count(&self, name: &str) -> usize {
-        self.keys_of(name).len()
+        self.keys_for(name).len()
     }
 
     /// Returns the number of different keys among the calls with this name. At a service that
     /// accepts idempotency keys, that many calls would take effect. Each call with a blank key
     /// counts separately.
     pub fn keys(&self, name: &str) -> usize {
-        let (mut keys, mut seen) = (self.keys_of(name), BTreeSet::new());
+        let mut keys = self.keys_for(name);
+        let mut seen = BTreeSet::new();
         keys.retain(|key| key.trim().is_empty() || seen.insert(key.clone()));
         keys.len()
     }
@@ -135,7 +136,7 @@ impl Calls {
         self.state().calls.len()
     }
 
-    fn keys_of(&self, name: &str) -> Vec<String> {
+    fn keys_for(&self, name: &str) -> Vec<String> {
         let state = self.state();
         let calls = state.calls.iter().filter(|call| call.name == name);
         calls.map(|call| call.key.clone()).collect()

@@ -12,7 +12,7 @@ use lambda_idempotency::{Clock, SystemClock};
 use tokio::time::Instant;
 
 /// The longest pause between two attempts at a request.
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// The real time after which a message stops waiting for another attempt that makes no progress, as
 /// when the test has stalled that attempt.
@@ -262,7 +262,7 @@ impl Clock for ManualClock {
             state.sleeps += 1;
             Arc::clone(&state.running)
         };
-        if self.state().pauses == Pauses::Real && duration <= LONGEST_PAUSE {
+        if self.state().pauses == Pauses::Real && duration <= MAX_PAUSE {
             return Box::pin(tokio::time::sleep(duration).map(|()| drop(running)));
         }
         let clock = self.clone();
@@ -308,8 +308,10 @@ impl Clock for ManualClock {
         limit: Duration,
         end: SystemTime,
     ) -> Pin<Box<dyn Future<Output = bool> + Send>> {
-        let (clock, pauses) = (self.clone(), self.state().pauses);
-        let (is_short, short_end) = (limit < LONGEST_PAUSE, end.min(self.time() + limit));
+        let clock = self.clone();
+        let pauses = self.state().pauses;
+        let is_short = limit < MAX_PAUSE;
+        let short_end = end.min(self.time() + limit);
         Box::pin(async move {
             if pauses == Pauses::Slept {
                 let left = short_end.duration_since(clock.time());

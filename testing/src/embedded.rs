@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use crate::TestError;
 
 /// Closing waits this long for requests that are still being answered.
-const LONGEST_CLOSING: Duration = Duration::from_secs(2);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The runtime for all embedded servers of the process. A server cannot use the runtime of its
 /// test, which may end before the server does.
@@ -85,6 +85,6 @@ impl Server {
     /// Lets the server finish its answers, so that a database file is complete.
     pub async fn close(self) {
         drop(self.stop);
-        let _ = tokio::time::timeout(LONGEST_CLOSING, self.task).await;
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.task).await;
     }
 }

@@ -158,10 +158,8 @@ impl Provider {
     ) -> (A, bool) {
         let mut effects = self.effects();
         let is_same = |effect: &&Effect| effect.name == name && effect.key == key;
-        if let Some(first) = effects
-            .iter()
-            .find(is_same)
-            .filter(|_| !key.trim().is_empty())
+        if let Some(first) = effects.iter().find(is_same)
+            && !key.trim().is_empty()
         {
             return (first.answer(), true);
         }

@@ -111,7 +111,11 @@ impl Queue {
     /// keep their ids. To imitate a producer that sends a message again, use
     /// [`sent_again`](SqsMessage::sent_again).
     pub fn send<'m>(&mut self, messages: impl IntoIterator<Item = &'m SqsMessage>) {
-        let mut dead: HashSet<String> = self.dead.iter().map(|one| one.id().to_owned()).collect();
+        let mut dead: HashSet<String> = self
+            .dead
+            .iter()
+            .map(|message| message.id().to_owned())
+            .collect();
         let queued = messages.into_iter().map(|message| Queued {
             message: if dead.remove(message.id()) {
                 message.moved()
@@ -270,10 +274,10 @@ impl Queue {
         }
     }
 
-    /// Gives each message as many more receives as `spare_of` returns for its id.
-    pub(crate) fn add_receives(&mut self, spare_of: impl Fn(&str) -> u32) {
+    /// Gives each message as many more receives as `spare_for` returns for its id.
+    pub(crate) fn add_receives(&mut self, spare_for: impl Fn(&str) -> u32) {
         for queued in &mut self.messages {
-            queued.spare = spare_of(queued.message.id());
+            queued.spare = spare_for(queued.message.id());
         }
     }
 
@@ -337,12 +341,12 @@ impl Queue {
         source: Option<Value>,
         now: SystemTime,
     ) {
-        let of_source = |dead_letter: SqsMessage| match &source {
+        let with_source = |dead_letter: SqsMessage| match &source {
             Some(arn) => dead_letter.field("eventSourceARN", arn.clone()),
             None => dead_letter,
         };
         self.dead
-            .extend(asked.dead_letters.into_iter().map(of_source));
+            .extend(asked.dead_letters.into_iter().map(with_source));
         if asked.visibility.is_empty() {
             return;
         }

@@ -185,7 +185,8 @@ impl SqsMessage {
     ///
     /// The date in the kit's envelopes never changes.
     pub fn sent_again(&self) -> Self {
-        let (copy, next) = (self.clone().with_id(next_id()), next_sequence());
+        let copy = self.clone().with_id(next_id());
+        let next = next_sequence();
         let text = self.record["attributes"]["SequenceNumber"].as_str();
         match text.unwrap_or_default().parse() {
             Ok(own) if (FIRST_SEQUENCE..next).contains(&own) => {
@@ -201,7 +202,8 @@ impl SqsMessage {
         let Ok(number) = text.parse::<u128>() else {
             return self;
         };
-        let (later, width) = (number.saturating_add(1000), text.len());
+        let later = number.saturating_add(1000);
+        let width = text.len();
         self.system_attribute(name, format!("{later:0width$}"))
     }
 
@@ -253,7 +255,7 @@ impl SqsMessage {
 
     /// Sets an attribute that SQS itself gives a message, such as `SentTimestamp`.
     pub fn system_attribute(mut self, name: &str, value: impl Into<Value>) -> Self {
-        let had_times_of_the_clock = self.age.is_some();
+        let had_clock_times = self.age.is_some();
         self.age.take_if(|_| [SENT, FIRST_RECEIVED].contains(&name));
         // SQS delivers every system attribute as a string.
         let value = match value.into() {
@@ -264,7 +266,7 @@ impl SqsMessage {
             self.receive_count = value.to_string().trim_matches('"').parse().ok();
         }
         // Move the first receive along, so that the message is not received before it is sent.
-        if name == SENT && had_times_of_the_clock {
+        if name == SENT && had_clock_times {
             self.record["attributes"][FIRST_RECEIVED] = value.clone();
         }
         self.record["attributes"][name] = value;
@@ -277,10 +279,11 @@ impl SqsMessage {
         let sequence = next_sequence();
         let queue = self.record["eventSourceARN"].as_str().unwrap_or(QUEUE);
         let queue = format!("{}.fifo", queue.trim_end_matches(".fifo"));
-        let given = self.record["attributes"]["MessageDeduplicationId"]
-            .as_str()
-            .filter(|_| self.record["attributes"]["SequenceNumber"].is_null());
-        let deduplication_id = given.map_or_else(|| sequence.to_string(), str::to_owned);
+        let attributes = &self.record["attributes"];
+        let deduplication_id = match attributes["MessageDeduplicationId"].as_str() {
+            Some(given) if attributes["SequenceNumber"].is_null() => given.to_owned(),
+            _ => sequence.to_string(),
+        };
         self.field("eventSourceARN", queue)
             .system_attribute("MessageGroupId", group)
             .system_attribute("MessageDeduplicationId", deduplication_id)
@@ -336,13 +339,16 @@ impl SqsMessage {
             "SigningCertURL": "https://sns.eu-west-1.amazonaws.com/example.pem",
             "UnsubscribeURL": "https://sns.eu-west-1.amazonaws.com/?Action=Unsubscribe"
         });
-        for (name, one) in self.record["messageAttributes"]
+        for (name, attribute) in self.record["messageAttributes"]
             .as_object()
             .into_iter()
             .flatten()
         {
-            let value = one.get("stringValue").unwrap_or(&one["binaryValue"]);
-            body["MessageAttributes"][name] = json!({ "Type": one["dataType"], "Value": value });
+            let value = attribute
+                .get("stringValue")
+                .unwrap_or(&attribute["binaryValue"]);
+            body["MessageAttributes"][name] =
+                json!({ "Type": attribute["dataType"], "Value": value });
         }
         self.wrapped(body.to_string())
     }
@@ -436,7 +442,7 @@ pub fn batch(records: impl IntoIterator<Item = impl ToString>) -> SqsBatch {
 }
 
 /// Returns the message ids of these records.
-pub(crate) fn ids_of(records: &[Value]) -> Vec<String> {
+pub(crate) fn message_ids(records: &[Value]) -> Vec<String> {
     let ids = records.iter().map(|record| record["messageId"].as_str());
     ids.map(|id| id.unwrap_or("-").to_owned()).collect()
 }

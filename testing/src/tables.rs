@@ -148,11 +148,11 @@ impl Schema {
             return Some(format!("the index {name:?} on {key:?}"));
         }
         let mut attributes = table.attribute_definitions().iter();
-        let other = attributes.find(|one| {
-            self.numbers.contains(&one.attribute_name)
-                && one.attribute_type != ScalarAttributeType::N
+        let other = attributes.find(|attribute| {
+            self.numbers.contains(&attribute.attribute_name)
+                && attribute.attribute_type != ScalarAttributeType::N
         });
-        other.map(|one| format!("a number as {:?}", one.attribute_name))
+        other.map(|attribute| format!("a number as {:?}", attribute.attribute_name))
     }
 }
 
@@ -193,8 +193,8 @@ pub(crate) async fn create_with(
             .as_service_error()
             .is_some_and(|error| error.is_resource_in_use_exception());
         if !exists {
-            let what = format!("the table {name:?} can't be created");
-            return Err(Failure::refused(what, &error));
+            let message = format!("the table {name:?} can't be created");
+            return Err(Failure::refused(message, &error));
         }
     }
     for _ in 0..MAX_POLLS {
@@ -209,8 +209,8 @@ pub(crate) async fn create_with(
                 None
             }
             Err(error) => {
-                let what = format!("the table {name:?} can't be looked at");
-                return Err(Failure::refused(what, &error));
+                let message = format!("the table {name:?} can't be looked at");
+                return Err(Failure::refused(message, &error));
             }
         };
         if let Some(part) = table.as_ref().and_then(|table| schema.missing_in(table)) {

@@ -227,7 +227,7 @@ impl Input {
     /// Returns the ids of the SQS messages in an event.
     pub(super) fn ids(&self, event: &Value) -> Vec<String> {
         match event["Records"].as_array() {
-            Some(records) if self.is_sqs() => sqs::ids_of(records),
+            Some(records) if self.is_sqs() => sqs::message_ids(records),
             _ => Vec::new(),
         }
     }
@@ -312,7 +312,7 @@ impl Feed<'_> {
                 } else {
                     vec![records]
                 };
-                *ids = lanes.iter().map(|lane| sqs::ids_of(lane)).collect();
+                *ids = lanes.iter().map(|lane| sqs::message_ids(lane)).collect();
                 Some(
                     lanes
                         .iter()

@@ -415,7 +415,7 @@ where
     Fut: Future<Output = Result<Value, String>>,
 {
     let records = batch["Records"].as_array().cloned().unwrap_or_default();
-    let ids = sqs::ids_of(&records);
+    let ids = sqs::message_ids(&records);
     let bodies: Vec<_> = records
         .iter()
         .map(|record| record["body"].as_str().unwrap_or_default())

@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::Sandbox;
 use super::deliveries::{Answer, Deliveries};
 use crate::delivery_tag::DeliveryTag;
-use crate::sqs::{SqsMessage, batch, context, ids_of};
+use crate::sqs::{SqsMessage, batch, context, message_ids};
 use crate::wire::Stop;
 
 /// The visibility timeout is this many times the function's timeout, as AWS recommends.
@@ -160,7 +160,7 @@ impl Sandbox {
         let wire = &self.0.wire;
         let reports = &self.0.reports;
         let context = self.context();
-        let ids = ids_of(&records);
+        let ids = message_ids(&records);
         wire.take_own();
         reports.take_own();
         let mut work = Box::pin(Answer::from_service(service, batch(&records), &context));
