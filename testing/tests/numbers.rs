@@ -140,7 +140,7 @@ async fn payloads_count_by_their_value_and_results_keep_every_digit() {
     for format in [ResultFormat::Json, ResultFormat::Native] {
         let sandbox = sandbox().await;
         let store = DynamoDbStore::new(sandbox.client(), "records").result_format(format);
-        let builder = Idempotency::builder(store.attempt_timeout(Duration::from_secs(60)));
+        let builder = Idempotency::builder(store.attempt_timeout(Duration::from_mins(1)));
         let builder = builder.consumer("tests").clock(sandbox.clock().clone());
         let idempotency = builder.build().unwrap();
         let result = json!({ "amount": 40, "long": parsed(LONG) });

@@ -24,7 +24,7 @@ enum Between {
 }
 
 async fn mark_and_charge(lab: Sandbox, between: Between) -> Result<(), HandlerError> {
-    let until = lab.now() + Duration::from_secs(120);
+    let until = lab.now() + Duration::from_mins(2);
     let mark = lab.fake::<Cache>().0.lock().unwrap().replace(until);
     match between {
         _ if mark > Some(lab.now()) => return Ok(()),
@@ -180,7 +180,7 @@ async fn skip_if_marked(
         .lock()
         .unwrap()
         .replace((id.clone(), now));
-    let is_marked = mark.is_some_and(|(by, at)| by != id && now < at + Duration::from_secs(60));
+    let is_marked = mark.is_some_and(|(by, at)| by != id && now < at + Duration::from_mins(1));
     let order = json!({ "order_id": "o-1" });
     let save = async |_| match is_marked {
         true => Ok(Transaction::new()),

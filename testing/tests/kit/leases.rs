@@ -13,7 +13,7 @@ use crate::shop::{first, fulfill, one_is_shipped, order, shop};
 fn holding_for_an_hour(lab: &Sandbox) -> Result<Idempotency, TestError> {
     Ok(lab
         .idempotency()
-        .min_lease(Duration::from_secs(3600))
+        .min_lease(Duration::from_hours(1))
         .build()?)
 }
 
@@ -42,7 +42,7 @@ async fn a_message_meets_each_long_lease_only_once() -> Result<(), TestError> {
             }
         };
         let builder = lab.idempotency().claim(Claim::First).strict_steps();
-        let idempotency = builder.min_lease(Duration::from_secs(900)).build()?;
+        let idempotency = builder.min_lease(Duration::from_mins(15)).build()?;
         Ok(idempotency.sqs(pay).key_by(u32::to_string))
     };
     let is_charged_once = async |lab: Sandbox| {
@@ -88,7 +88,7 @@ async fn a_takeover_waits_for_the_timeout_of_its_queue() -> Result<(), TestError
     let lab = Sandbox::builder().start().await?;
     let handler = async |_: Message<u32>| Ok::<_, HandlerError>(());
     let service = lab.idempotency().build()?.sqs(handler);
-    let (hour, before) = (Duration::from_secs(3600), lab.now());
+    let (hour, before) = (Duration::from_hours(1), lab.now());
     let mut queue = Queue::new().visibility_timeout(hour).max_receive_count(2);
     queue.send([&sqs::json(&1)]);
     lab.take_over();

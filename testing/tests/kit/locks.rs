@@ -48,7 +48,7 @@ async fn a_second_sending_comes_first_after_a_long_lease_too() -> Result<(), Tes
             }
         };
         let builder = lab.idempotency().claim(Claim::First);
-        let idempotency = builder.min_lease(Duration::from_secs(60)).build()?;
+        let idempotency = builder.min_lease(Duration::from_mins(1)).build()?;
         Ok(idempotency.sqs(pay).key(Key::body("/id")?))
     };
     let once = async |lab: Sandbox| {
@@ -230,7 +230,7 @@ async fn a_deadline_from_the_real_clock_is_named_as_a_cause() -> Result<(), Test
         let idempotency = lab.idempotency().build()?;
         Ok(service_fn(move |_: LambdaEvent<Value>| {
             let idempotency = idempotency.clone();
-            let deadline = std::time::SystemTime::now() + Duration::from_secs(60);
+            let deadline = std::time::SystemTime::now() + Duration::from_mins(1);
             let pay = |_| async { Ok(Transaction::new().put("payments", json!({"id": "p-1"}))) };
             async move { idempotency.run("p-1", &1, deadline, pay).await.map(drop) }
         }))

@@ -66,7 +66,7 @@ async fn messages_keep_the_times_of_their_sending_in_every_order() -> Result<(),
             .map(|(_, sent)| *sent)
             .collect();
         assert!(times.len() == 2 && times[0] < times[1], "{times:?}");
-        assert!(lab.now().duration_since(times[1])? < Duration::from_secs(3600));
+        assert!(lab.now().duration_since(times[1])? < Duration::from_hours(1));
         Ok(())
     };
     // The crashes and the other orders.

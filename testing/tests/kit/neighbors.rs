@@ -16,14 +16,14 @@ use lambda_runtime::{LambdaEvent, Service as _};
 use crate::boxed::RunBoxed as _;
 use crate::shop::{first, fulfill, left, one_is_shipped, order, order_of, shop, wire};
 
-const HANGS: Duration = Duration::from_secs(60);
+const HANGS: Duration = Duration::from_mins(1);
 
 #[tokio::test]
 async fn a_blocked_shard_lets_no_record_of_another_grow_old() -> Result<(), TestError> {
     for (bad, good) in [("a", "b"), ("b", "a")] {
         let lab = Sandbox::builder().start().await?;
         let stream = Stream::kinesis("numbers", lab.clock()).shards(64);
-        let mut stream = stream.max_record_age(Duration::from_secs(60));
+        let mut stream = stream.max_record_age(Duration::from_mins(1));
         stream.put(bad, "poison");
         stream.put(good, &1);
         let handler = async |_: Message<u32, KinesisRecord>| Ok(());

@@ -46,7 +46,7 @@ async fn the_other_records_of_a_stream_still_come_as_late_duplicates() -> Result
             return Err(TestError::from("poison"));
         }
         // The mistake: a duplicate can come later than this.
-        let idempotency = lab.idempotency().retention(Duration::from_secs(3600));
+        let idempotency = lab.idempotency().retention(Duration::from_hours(1));
         let add = Update::of("counts").key("id", "a").add("n :one");
         let add = Transaction::new().write(add.value(":one", 1));
         let work = async |_| Ok::<_, HandlerError>(add);
@@ -61,7 +61,7 @@ async fn the_other_records_of_a_stream_still_come_as_late_duplicates() -> Result
         Ok(())
     };
     let lab = Sandbox::builder().table("counts", ["id"]);
-    let lab = lab.timeout(Duration::from_secs(900)).start().await?;
+    let lab = lab.timeout(Duration::from_mins(15)).start().await?;
     let mut blocked = Stream::kinesis("numbers", lab.clock()).batch_size(1);
     let mut discarding = blocked.clone().max_retry_attempts(0);
     for (stream, keys) in [

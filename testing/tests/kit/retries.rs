@@ -247,7 +247,7 @@ async fn a_list_of_failures_brings_no_asynchronous_event_back() -> Result<(), Te
 async fn a_late_duplicate_comes_in_another_batch() -> Result<(), TestError> {
     let lab = shop().await?;
     // The duplicate has to come before the records are too old.
-    let age = Duration::from_secs(60);
+    let age = Duration::from_mins(1);
     let mut stream = Stream::dynamodb("carts", lab.clock())
         .partial_responses()
         .max_record_age(age);
@@ -415,7 +415,7 @@ async fn a_lease_that_can_outlast_the_retries_of_an_event_is_named() -> Result<(
         (600, Claim::AtCommit, false),
     ] {
         let lab = Sandbox::builder()
-            .timeout(Duration::from_secs(300))
+            .timeout(Duration::from_mins(5))
             .start()
             .await?;
         let wire = |lab: Sandbox| {
@@ -486,7 +486,7 @@ async fn a_retry_comes_at_once_after_a_crash_without_a_claim() -> Result<(), Tes
 #[tokio::test]
 async fn a_decoder_that_refuses_old_messages_meets_second_sendings() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
-        let (calls, yesterday) = (lab.fake::<Calls>(), lab.now() - Duration::from_secs(86_400));
+        let (calls, yesterday) = (lab.fake::<Calls>(), lab.now() - Duration::from_hours(24));
         let decode = move |delivery: &Delivery| match delivery.sent_at() > Some(yesterday) {
             true => Ok(()),
             false => Err(HandlerError::permanent("too old")),
@@ -540,7 +540,7 @@ async fn a_second_sending_that_the_decoder_refuses_is_named() -> Result<(), Test
 
 #[tokio::test]
 async fn a_rule_that_reads_the_sandbox_s_time_meets_second_sendings() -> Result<(), TestError> {
-    let end_of_offer = Sandbox::builder().start().await?.now() + Duration::from_secs(86_400);
+    let end_of_offer = Sandbox::builder().start().await?.now() + Duration::from_hours(24);
     let wire = |lab: Sandbox| {
         let calls = lab.fake::<Calls>();
         let service = wire(&lab, move |message: Message<Order>| {
@@ -616,11 +616,10 @@ async fn a_read_that_only_a_duplicate_makes_meets_each_fault() -> Result<(), Tes
 #[tokio::test]
 async fn an_error_costs_a_stream_a_pause_and_not_a_timeout() -> Result<(), TestError> {
     let lab = Sandbox::builder()
-        .timeout(Duration::from_secs(300))
+        .timeout(Duration::from_mins(5))
         .start()
         .await?;
-    let mut stream =
-        Stream::kinesis("orders", lab.clock()).max_record_age(Duration::from_secs(900));
+    let mut stream = Stream::kinesis("orders", lab.clock()).max_record_age(Duration::from_mins(15));
     (0..3).for_each(|number| drop(stream.put("k", &number)));
     let wire = |lab: Sandbox| {
         let calls = lab.fake::<Calls>();

@@ -306,7 +306,7 @@ async fn only_the_name_of_its_queue_makes_a_dead_letter() -> Result<(), TestErro
 #[tokio::test]
 async fn a_message_with_a_receipt_handle_of_its_own_is_hidden_on_request() -> Result<(), TestError>
 {
-    const HOUR: Duration = Duration::from_secs(3600);
+    const HOUR: Duration = Duration::from_hours(1);
     let (lab, mut queue) = (shop().await?, Queue::new().max_receive_count(2));
     let later = async |_: Message<Order>| Err::<(), _>(HandlerError::retry_after(HOUR, "busy"));
     let service = wire(&lab, later)?.retries(SqsRetries::new(lab.sqs()));

@@ -38,7 +38,7 @@ async fn a_call_that_is_made_only_while_real_time_is_left_is_caught() -> Result<
 #[tokio::test]
 async fn a_test_that_relies_on_the_fixed_time_keeps_it() -> Result<(), TestError> {
     let orders = [order("o-1")];
-    let evening = ManualClock::new().now() + Duration::from_secs(3600);
+    let evening = ManualClock::new().now() + Duration::from_hours(1);
     for reliance in ["reads before", "reads in its cases", "has records"] {
         let lab = shop().await?;
         match reliance {
