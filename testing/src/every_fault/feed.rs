@@ -130,14 +130,8 @@ impl Input {
     pub(super) fn can_run_apart(&self) -> bool {
         match self {
             Self::Messages(messages) | Self::Invocations(messages) => {
-                lanes(
-                    messages
-                        .all
-                        .iter()
-                        .map(|message| (message.fifo_group(), ())),
-                )
-                .len()
-                    > 1
+                let all = messages.all.iter();
+                lanes(all.map(|message| (message.fifo_group(), ()))).len() > 1
             }
             Self::Stream(stream, _) => stream.busy_shards() > 1,
         }

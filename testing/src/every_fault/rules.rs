@@ -110,7 +110,8 @@ impl Rules<'_> {
                 }
             }
             Group::RequestFaults => {
-                let retried = trace.select(|request| request.sent.may_retry || request.sent.is_own());
+                let retried =
+                    trace.select(|request| request.sent.may_retry || request.sent.is_own());
                 let run_commits =
                     trace.select(|request| request.is(Request::Commit) && request.belongs_to_run);
                 plan.at(&all, [PartlyProcessed, Unprocessed, CrashAfter], None, Retry);

@@ -75,7 +75,7 @@ impl Recorder {
     /// Notes the answer that the sender gets.
     pub(super) fn answered(&self, answer: &HttpResponse) {
         self.edit(|history| {
-            history.exchanges[self.at].1.answer = Some(Reply::from_response(answer))
+            history.exchanges[self.at].1.answer = Some(Reply::from_response(answer));
         });
     }
 
