@@ -13,18 +13,19 @@ pub(super) struct Address<'a> {
 }
 
 impl<'a> Address<'a> {
-    pub(super) fn of(queue: &'a str) -> Self {
+    pub(super) fn parse(queue: &'a str) -> Self {
         if let Some(arn) = Arn::parse(queue).filter(|arn| arn.service == "sqs") {
             return Self {
                 account: Some(arn.account),
                 name: arn.resource,
             };
         }
-        let path = queue.split(['?', '#']).next().filter(|_| is_url(queue));
-        let mut parts = path
-            .unwrap_or_default()
-            .rsplit('/')
-            .filter(|part| !part.is_empty());
+        let path = if is_url(queue) {
+            queue.split(['?', '#']).next().unwrap_or_default()
+        } else {
+            ""
+        };
+        let mut parts = path.rsplit('/').filter(|part| !part.is_empty());
         let name = parts.next().unwrap_or(queue);
         let account = parts
             .next()
@@ -34,19 +35,21 @@ impl<'a> Address<'a> {
 }
 
 /// Returns whether two names, URLs or ARNs stand for one queue.
-pub(super) fn is_same(one: &str, other: &str) -> bool {
-    Address::of(one).name == Address::of(other).name && !accounts_differ(one, other)
+pub(super) fn is_same(queue: &str, other: &str) -> bool {
+    Address::parse(queue).name == Address::parse(other).name && !accounts_differ(queue, other)
 }
 
 /// Returns whether two URLs or ARNs name different accounts.
-pub(super) fn accounts_differ(one: &str, other: &str) -> bool {
-    let accounts = Address::of(one).account.zip(Address::of(other).account);
-    accounts.is_some_and(|(one, other)| one != other)
+pub(super) fn accounts_differ(queue: &str, other: &str) -> bool {
+    let accounts = Address::parse(queue)
+        .account
+        .zip(Address::parse(other).account);
+    accounts.is_some_and(|(account, other)| account != other)
 }
 
 /// Returns whether this name or URL is that of a FIFO queue.
 pub(super) fn is_fifo(queue: &str) -> bool {
-    Address::of(queue).name.ends_with(".fifo")
+    Address::parse(queue).name.ends_with(".fifo")
 }
 
 fn is_url(queue: &str) -> bool {
@@ -77,7 +80,7 @@ pub(super) async fn find_url(
     if is_url(queue) {
         return Ok(Some(queue.to_owned()));
     }
-    let Address { account, name } = Address::of(queue);
+    let Address { account, name } = Address::parse(queue);
     let request = client.get_queue_url().queue_name(name);
     let request = request.set_queue_owner_aws_account_id(account.or(owner).map(str::to_owned));
     let found = match request.send().await {
@@ -97,7 +100,7 @@ pub(super) async fn check_account(
     queue: &str,
     table: &str,
 ) -> Result<(), Failure> {
-    let Address { account, name } = Address::of(queue);
+    let Address { account, name } = Address::parse(queue);
     if account.is_none() || Arn::parse(table).is_some() {
         return Ok(());
     }

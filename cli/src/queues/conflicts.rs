@@ -9,8 +9,7 @@ use lambda_idempotency::{Forecast, Preview};
 
 use super::forecast::is_key_only;
 
-/// The most places of a difference that a line names.
-const MOST_POINTERS: usize = 5;
+const MAX_NAMED_POINTERS: usize = 5;
 
 /// Returns whether the record fails to show which payload is applied under the key. That is so if
 /// the key is unfinished, or completed without a fingerprint.
@@ -156,7 +155,7 @@ impl Rival {
 
 /// Names the first pointers. Nothing is named if the bodies differ as a whole, or are not JSON.
 fn places(pointers: &[String]) -> String {
-    let (named, others) = pointers.split_at(pointers.len().min(MOST_POINTERS));
+    let (named, others) = pointers.split_at(pointers.len().min(MAX_NAMED_POINTERS));
     match (named.join(", "), others.len()) {
         (named, _) if named.is_empty() => named,
         (named, 0) => format!(", at {named}"),

@@ -37,7 +37,7 @@ pub(super) struct Counts {
     pub(super) doubtful_source: Vec<String>,
     /// The steps without a result of each message that has any, moved or not, by its id.
     pub(super) steps_without_result: BTreeMap<String, Unsettled>,
-    /// The held messages. The output has their [lines](Self::lines_of_held).
+    /// The held messages. The output has their [lines](Self::held_lines).
     #[serde(skip)]
     pub(super) held: Vec<Hold>,
     /// The ids of messages that the target queue has accepted.
@@ -78,7 +78,7 @@ impl Counts {
     }
 
     /// Returns a line for each held message, sorted by reason.
-    pub(super) fn lines_of_held(&self) -> BTreeSet<Line<'_>> {
+    pub(super) fn held_lines(&self) -> BTreeSet<Line<'_>> {
         let has_unknown_sources = self
             .reasons()
             .any(|reason| *reason == Reason::UnknownSource);

@@ -67,7 +67,11 @@ impl Facts {
         let is_about_settings = verdict.doubt == uncompared.map(|stored| judge.uncompared(stored));
         Self {
             rival: None,
-            moved_rival: verdict.moved_rival.clone().filter(|_| is_open(preview)),
+            moved_rival: if is_open(preview) {
+                verdict.moved_rival.clone()
+            } else {
+                None
+            },
             doubt: verdict.doubt.clone(),
             is_doubt_acceptable: continues && is_about_settings,
             obstacle: (!would_run).then(|| why_it_would_not_run(preview)),
@@ -81,7 +85,11 @@ impl Facts {
                 || may_be_lost(preview, judge.uses_identity)
                 || has_unreadable_record(preview)
                 || ends_soon(preview),
-            risk: risks.text().filter(|_| !risks.are_harmless()),
+            risk: if risks.are_harmless() {
+                None
+            } else {
+                risks.text()
+            },
             is_fifo,
         }
     }
@@ -89,7 +97,11 @@ impl Facts {
     /// Returns the doubt about the forecast, unless `--accept` clears it.
     fn doubt(&self, overrides: &Overrides<'_>) -> Option<&Doubt> {
         let is_cleared = self.is_doubt_acceptable && overrides.accepts_by_id;
-        self.doubt.as_ref().filter(|_| !is_cleared)
+        if is_cleared {
+            None
+        } else {
+            self.doubt.as_ref()
+        }
     }
 
     /// Returns the id of the conflicting message of an earlier redrive, unless `--instead-of`
@@ -121,7 +133,7 @@ pub(super) struct Overrides<'a> {
 
 impl<'a> Overrides<'a> {
     pub(super) fn new(arguments: &'a Redrive, message: &Message) -> Self {
-        let accepts = |id: &str| arguments.accept.iter().any(|one| one == id);
+        let accepts = |id: &str| arguments.accept.iter().any(|accepted| accepted == id);
         Self {
             all: arguments.all,
             repeat_expired: arguments.repeat_expired,
@@ -162,7 +174,7 @@ pub(super) fn decide(facts: &Facts, overrides: &Overrides<'_>) -> Action {
         return Action::Hold(Reason::KeyInUse);
     }
     let is_moved_by_all = overrides.all && !facts.is_unsafe_with_all && !facts.loses_record;
-    if let Some((topic, why)) = facts.obstacle.filter(|_| !is_moved_by_all) {
+    if !is_moved_by_all && let Some((topic, why)) = facts.obstacle {
         return if facts.is_done {
             Action::Done
         } else {
@@ -285,7 +297,7 @@ mod tests {
         ];
         let moved = ["moved".to_owned()];
         for (words, options, expected, blocks) in table {
-            let has = |option: &str| options.split(' ').any(|one| one == option);
+            let has = |option: &str| options.split(' ').any(|given| given == option);
             let overrides = Overrides {
                 all: has("all"),
                 repeat_expired: has("repeat-expired"),

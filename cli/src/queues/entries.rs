@@ -9,8 +9,8 @@ use aws_sdk_sqs::types::{
     MessageSystemAttributeValue, SendMessageBatchRequestEntry,
 };
 
-/// The most bytes of one request, with room for what surrounds the bodies. SQS takes 1 MiB.
-const MOST_BYTES: usize = 900_000;
+/// SQS takes 1 MiB. This leaves room for what surrounds the bodies.
+const MAX_REQUEST_BYTES: usize = 900_000;
 
 /// A random number that distinguishes this redrive's deduplication ids from those of other
 /// redrives.
@@ -27,7 +27,7 @@ pub(super) fn next_batch(messages: &mut Vec<Message>, is_fifo: bool) -> Vec<Mess
         }
         let is_first = bytes == 0;
         bytes += size(message);
-        is_first || bytes <= MOST_BYTES
+        is_first || bytes <= MAX_REQUEST_BYTES
     };
     messages.extract_if(.., is_taken).collect()
 }
@@ -35,10 +35,13 @@ pub(super) fn next_batch(messages: &mut Vec<Message>, is_fifo: bool) -> Vec<Mess
 /// Returns the message group if the queue is a FIFO queue. In a standard queue, groups have no
 /// order.
 pub(super) fn ordered_group(message: &Message, is_fifo: bool) -> Option<String> {
-    let group = message
+    if !is_fifo {
+        return None;
+    }
+    message
         .attributes()?
-        .get(&MessageSystemAttributeName::MessageGroupId);
-    group.filter(|_| is_fifo).cloned()
+        .get(&MessageSystemAttributeName::MessageGroupId)
+        .cloned()
 }
 
 pub(super) fn size(message: &Message) -> usize {

@@ -26,27 +26,25 @@ use crate::output::Progress;
 use crate::record_id::RecordId;
 use crate::records::{ID, NOTE, ORIGIN, State, TOKEN};
 
-/// The most pages of a scan, of up to 1 MB each.
-const MOST_PAGES: usize = 20;
+/// A page has up to 1 MB.
+const MAX_SCAN_PAGES: usize = 20;
 /// The initial budget of reads for other keys, and likewise for other consumers. Each message adds
 /// `READS_PER_MESSAGE` to both.
 const FIRST_READS: usize = 1_000;
 const READS_PER_MESSAGE: usize = 16;
 /// The most values of one message that are tried as its key, so that a large one leaves reads for
 /// the others.
-const GUESSES_OF_A_MESSAGE: usize = 200;
-/// The most parts of a key whose orders are tried.
-const MOST_PARTS: usize = 5;
-/// The maximum number of consumers listed in the output.
-const MOST_SHOWN: usize = 10;
+const MAX_GUESSES_PER_MESSAGE: usize = 200;
+const MAX_REORDERED_PARTS: usize = 5;
+const MAX_SHOWN_CONSUMERS: usize = 10;
 const READS_AT_ONCE: usize = 20;
-const ITEMS_OF_A_LIST: usize = 3;
+const MAX_ITEMS_PER_LIST: usize = 3;
 /// The maximum length of a value that is tried as a key, and of the path to that value.
-const LONGEST_GUESS: usize = 256;
+const MAX_GUESS_LEN: usize = 256;
 /// A number with at least this many digits is unlikely to equal a key by chance.
-const DIGITS_OF_AN_ID: usize = 8;
+const MIN_ID_DIGITS: usize = 8;
 /// A JSON field name with more digits than this is treated as data, and is not printed.
-const DIGITS_OF_A_NAME: usize = 2;
+const MAX_NAME_DIGITS: usize = 2;
 
 const NO_KEYS: &str =
     "no message has what the options name: check --key, --envelope and --fingerprint-at";
@@ -89,7 +87,7 @@ pub(super) struct Evidence<'a> {
     /// The ids that need not be tried again. The flag says whether a record in any state would
     /// have counted as an objection.
     guessed: BTreeSet<(RecordId, bool)>,
-    most_guesses: usize,
+    max_guesses: usize,
     /// The keys that are yet to be tried with other consumers. `reads_left` is the budget for that.
     keys: BTreeMap<RecordId, IsSuspect>,
     reads_left: usize,
@@ -116,7 +114,7 @@ impl<'a> Evidence<'a> {
             forms: HashSet::new(),
             guesses: Vec::new(),
             guessed: BTreeSet::new(),
-            most_guesses: FIRST_READS,
+            max_guesses: FIRST_READS,
             keys: BTreeMap::new(),
             reads_left: FIRST_READS,
             others: Default::default(),
@@ -144,7 +142,7 @@ impl<'a> Evidence<'a> {
                 && preview.uncompared.is_none()
                 && (preview.is_done || continues || preview.has_same_fingerprint)
         });
-        self.most_guesses += READS_PER_MESSAGE;
+        self.max_guesses += READS_PER_MESSAGE;
         self.reads_left += READS_PER_MESSAGE;
         let id = RecordId::parse(preview.record_id.as_deref().unwrap_or_default());
         let key = id.stored_key();
@@ -160,30 +158,34 @@ impl<'a> Evidence<'a> {
         if key.is_some_and(|key| is_open && !self.not_done.contains(key)) {
             self.keys.insert(id.clone(), is_suspect);
         }
-        self.not_done
-            .extend(key.filter(|_| !is_completed).map(str::to_owned));
+        if !is_completed {
+            self.not_done.extend(key.map(str::to_owned));
+        }
         // A record that appears under this key from now on may be that of our own move.
         if key.is_some() && record.is_none() {
             self.guessed
                 .extend([true, false].map(|any| (id.clone(), any)));
-            self.most_guesses += 2;
+            self.max_guesses += 2;
         }
         let is_suspect: IsSuspect = if is_completed { is_suspect } else { |_| true };
         if self.is_key_confirmed || !is_open {
             return;
         }
         let parts: Vec<&str> = key.unwrap_or_default().split('#').collect();
-        let is_reordered =
-            parts.len() == self.function.key.len() && (2..=MOST_PARTS).contains(&parts.len());
+        let is_reordered = parts.len() == self.function.key.len()
+            && (2..=MAX_REORDERED_PARTS).contains(&parts.len());
         let reordered = is_reordered
             .then(|| orders(&parts))
             .into_iter()
             .flatten()
             .map(|key| (key, "parts in another order".to_owned()));
-        for (value, place) in reordered.chain(values(message)).take(GUESSES_OF_A_MESSAGE) {
+        for (value, place) in reordered
+            .chain(values(message))
+            .take(MAX_GUESSES_PER_MESSAGE)
+        {
             // The id of a key such as `sha256:1d` has only a hash of that key, so compare the ids.
             let guess = RecordId::of_message(&self.function.consumer, &value);
-            if self.guessed.len() < self.most_guesses
+            if self.guessed.len() < self.max_guesses
                 && guess != id
                 && may_be_key(&value, &place)
                 && self.guessed.insert((guess.clone(), !is_completed))
@@ -203,7 +205,11 @@ impl<'a> Evidence<'a> {
             .iter()
             .flatten()
             .flat_map(|sample| &sample.shown);
-        let others = Vec::from_iter(shown.filter(|one| *one != own).take(MOST_SHOWN));
+        let others = Vec::from_iter(
+            shown
+                .filter(|consumer| *consumer != own)
+                .take(MAX_SHOWN_CONSUMERS),
+        );
         if self.has_record && !others.is_empty() {
             return Some(format!(
                 "warning: the table is shared with {others:?}. A message that is done for {own} may not be done for those consumers, so check --consumer before you delete a message"
@@ -251,7 +257,9 @@ impl<'a> Evidence<'a> {
             })) = &self.sample
             {
                 self.others = [shown, &(consumers - shown)].map(|all| {
-                    let others = all.iter().filter(|one| **one != self.function.consumer);
+                    let others = all
+                        .iter()
+                        .filter(|consumer| **consumer != self.function.consumer);
                     others.cloned().collect()
                 });
             }
@@ -268,7 +276,7 @@ impl<'a> Evidence<'a> {
             Some(Ok(sample)) if !sample.consumers.contains(consumer) => Some(format!(
                 "none of the {} items read from {table} belongs to {consumer} (consumers: {:?}): check --table and --consumer",
                 sample.items,
-                Vec::from_iter(sample.shown.iter().take(MOST_SHOWN))
+                Vec::from_iter(sample.shown.iter().take(MAX_SHOWN_CONSUMERS))
             )),
             Some(Ok(sample))
                 if !sample.forms.is_empty() && sample.forms.is_disjoint(&self.forms) =>
@@ -287,11 +295,10 @@ impl<'a> Evidence<'a> {
 
     /// Looks for the records of the messages under other keys and consumers.
     async fn try_guesses(&mut self) -> Result<Option<String>, Failure> {
-        let guesses = self
-            .guesses
-            .drain(..)
-            .filter(|_| !self.is_key_confirmed)
-            .collect();
+        if self.is_key_confirmed {
+            self.guesses.clear();
+        }
+        let guesses = std::mem::take(&mut self.guesses);
         if let Some(place) = self.find(guesses).await? {
             return Ok(Some(format!(
                 "a message has a record under its {place}, which may only refer to other work: check --key and --envelope"
@@ -313,9 +320,9 @@ impl<'a> Evidence<'a> {
             for others in &mut self.others {
                 let count = reads.min(others.len());
                 let tried = others.iter().take(count);
-                guesses.extend(
-                    tried.filter_map(|one| Some((id.with_consumer(one)?, one.clone(), is_suspect))),
-                );
+                guesses.extend(tried.filter_map(|other| {
+                    Some((id.with_consumer(other)?, other.clone(), is_suspect))
+                }));
                 others.rotate_left(count);
                 reads -= count;
             }
@@ -368,8 +375,9 @@ impl<'a> Evidence<'a> {
             .expression_attribute_names("#token", TOKEN)
             .expression_attribute_names("#origin", ORIGIN)
             .expression_attribute_names("#id", ID);
-        let (mut pages, mut sample) = (request.into_paginator().send(), Sample::default());
-        for _ in 0..MOST_PAGES {
+        let mut pages = request.into_paginator().send();
+        let mut sample = Sample::default();
+        for _ in 0..MAX_SCAN_PAGES {
             let Some(page) = pages.next().await else {
                 break;
             };
@@ -433,16 +441,16 @@ fn orders(parts: &[&str]) -> Vec<String> {
 /// outside an id field: if keys are sequential numbers, almost any amount equals some key.
 fn may_be_key(value: &str, place: &str) -> bool {
     let is_small_number =
-        value.len() < DIGITS_OF_AN_ID && value.bytes().all(|one| one.is_ascii_digit());
+        value.len() < MIN_ID_DIGITS && value.bytes().all(|byte| byte.is_ascii_digit());
     let ends_with = |word: &str| place.to_lowercase().ends_with(word);
-    value.len() <= LONGEST_GUESS && (!is_small_number || (ends_with("id") && !ends_with("paid")))
+    value.len() <= MAX_GUESS_LEN && (!is_small_number || (ends_with("id") && !ends_with("paid")))
 }
 
 /// Returns a JSON field name for printing, or `*` if the name looks like data, such as an email
 /// address.
 fn shown(name: &str) -> &str {
-    let is_word = |one: char| one.is_alphanumeric() || "_-".contains(one);
-    if name.chars().all(is_word) && name.matches(char::is_numeric).count() <= DIGITS_OF_A_NAME {
+    let is_word = |character: char| character.is_alphanumeric() || "_-".contains(character);
+    if name.chars().all(is_word) && name.matches(char::is_numeric).count() <= MAX_NAME_DIGITS {
         name
     } else {
         "*"
@@ -467,16 +475,16 @@ fn values(message: &Message) -> Vec<(String, String)> {
         match value {
             // Skip everything below a very long path, because each nested field would get a copy of
             // it.
-            _ if place.len() > LONGEST_GUESS => {}
+            _ if place.len() > MAX_GUESS_LEN => {}
             Value::Object(all) => open.extend(
                 all.into_iter()
-                    .map(|(name, one)| (one, format!("{place}/{}", shown(&name)))),
+                    .map(|(name, member)| (member, format!("{place}/{}", shown(&name)))),
             ),
             Value::Array(all) => open.extend(
                 all.into_iter()
-                    .take(ITEMS_OF_A_LIST)
+                    .take(MAX_ITEMS_PER_LIST)
                     .enumerate()
-                    .map(|(at, one)| (one, format!("{place}/{at}"))),
+                    .map(|(at, item)| (item, format!("{place}/{at}"))),
             ),
             Value::Number(number) => found.push((number.to_string(), place)),
             // A body, and the message in an envelope of SNS, are JSON text.

@@ -32,7 +32,7 @@ pub(super) const LOSES_KEY: &str = "without room for the original message id, ea
 pub(super) const KEY_ONLY: &str = "key only: the record has no fingerprint";
 
 /// The time that a moved message is assumed to wait for its delivery, at most.
-const LONGEST_WAIT: Duration = Duration::from_secs(60 * 60);
+const MAX_WAIT: Duration = Duration::from_hours(1);
 
 /// Returns whether the key is done, and its record does not say with which payload.
 pub(super) fn is_key_only(preview: &Preview) -> bool {
@@ -59,7 +59,7 @@ pub(super) fn ends_soon(preview: &Preview) -> bool {
 pub(super) fn is_about_to_end(record: &Record) -> bool {
     record
         .expiration
-        .is_some_and(|end| end < Moment::at(SystemTime::now() + LONGEST_WAIT).seconds)
+        .is_some_and(|end| end < Moment::at(SystemTime::now() + MAX_WAIT).seconds)
 }
 
 /// Returns whether the message would run, perhaps after its record has expired with its steps. A step

@@ -10,11 +10,11 @@ use aws_sdk_sqs::types::Message;
 
 use crate::output::tell;
 
-/// The longest visibility timeout of SQS, in seconds.
-const LONGEST: i32 = 43_200;
+/// The limit of SQS.
+const MAX_VISIBILITY_SECONDS: i32 = 43_200;
 /// The number of messages that must come back before the timeout counts as too short. A standard
 /// queue delivers a few messages twice in any case.
-const MOST_RETURNS: usize = 10;
+const MAX_RETURNS: usize = 10;
 /// The factor by which the timeout then grows. Returning messages take the place of unread ones in
 /// each receive, and a large factor keeps their share small.
 const GROWTH: i32 = 4;
@@ -56,9 +56,10 @@ impl Hidden {
                 self.returns += usize::from(earlier.is_some_and(|(_, time)| time == self.seconds));
             }
         }
-        let grows = self.returns >= MOST_RETURNS && self.seconds < LONGEST;
+        let grows = self.returns >= MAX_RETURNS && self.seconds < MAX_VISIBILITY_SECONDS;
         if grows {
-            (self.seconds, self.returns) = (LONGEST.min(self.seconds * GROWTH), 0);
+            self.seconds = MAX_VISIBILITY_SECONDS.min(self.seconds * GROWTH);
+            self.returns = 0;
             tell(&format!(
                 "messages come back before the queue is read, so they are now hidden for {} seconds",
                 self.seconds
@@ -78,7 +79,7 @@ impl Hidden {
             .remove(message.message_id().unwrap_or_default());
     }
 
-    pub(super) fn receipt_of(&self, message: &Message) -> Option<String> {
+    pub(super) fn latest_receipt(&self, message: &Message) -> Option<String> {
         let (receipt, _) = self.receipts.get(message.message_id()?)?;
         Some(receipt.clone())
     }

@@ -22,10 +22,9 @@ const SERVICE_ATTRIBUTES: [&[&str]; 5] = [
     &["TARGET_ARN"],
     &["SCHEDULE_ARN"],
 ];
-/// The largest number of attributes of a message.
-const MOST_ATTRIBUTES: usize = 10;
-/// The most bytes of a message with its attributes.
-const LARGEST_MESSAGE: usize = 1024 * 1024;
+const MAX_ATTRIBUTES: usize = 10;
+/// The attributes of a message count, too.
+const MAX_MESSAGE_BYTES: usize = 1024 * 1024;
 
 /// Returns the message with its identity in an attribute, even if it then no longer [`fits`] the
 /// limits of SQS. If `former_id` is given, that id is used instead of the message's own.
@@ -36,7 +35,7 @@ pub(super) fn marked(message: &Message, former_id: Option<&str>) -> Message {
     };
     let attributes = marked.message_attributes.get_or_insert_default();
     attributes.insert(Delivery::IDENTITY_ATTRIBUTE.to_owned(), mark);
-    if attributes.len() > MOST_ATTRIBUTES && (former_id.is_some() || has_our_attributes(message)) {
+    if attributes.len() > MAX_ATTRIBUTES && (former_id.is_some() || has_our_attributes(message)) {
         attributes.remove(ORIGINAL_ID);
     }
     marked
@@ -44,12 +43,12 @@ pub(super) fn marked(message: &Message, former_id: Option<&str>) -> Message {
 
 /// Returns whether the message is within the limits of SQS.
 pub(super) fn fits(message: &Message) -> bool {
-    count_attributes(message) <= MOST_ATTRIBUTES && entries::size(message) <= LARGEST_MESSAGE
+    count_attributes(message) <= MAX_ATTRIBUTES && entries::size(message) <= MAX_MESSAGE_BYTES
 }
 
 /// Returns whether the message has no room for another attribute.
 pub(super) fn is_full(message: &Message) -> bool {
-    count_attributes(message) >= MOST_ATTRIBUTES
+    count_attributes(message) >= MAX_ATTRIBUTES
 }
 
 /// Returns the text of a message attribute.
@@ -76,13 +75,13 @@ pub(super) fn has_service_attributes(message: &Message) -> bool {
 /// Returns whether the attributes that `SqsRetries` sets may belong to another message, whose
 /// handler has copied them to this one.
 fn may_be_forwarded(message: &Message) -> bool {
-    has_service_attributes(message) && !has_identity_of_its_body(message)
+    has_service_attributes(message) && !identity_matches_body(message)
 }
 
-fn has_identity_of_its_body(message: &Message) -> bool {
-    let of_body = Delivery::identity_value("", message.body().unwrap_or_default());
+fn identity_matches_body(message: &Message) -> bool {
+    let suffix = Delivery::identity_value("", message.body().unwrap_or_default());
     let identity = attribute(message, Delivery::IDENTITY_ATTRIBUTE);
-    identity.is_some_and(|identity| identity.ends_with(&of_body))
+    identity.is_some_and(|identity| identity.ends_with(&suffix))
 }
 
 fn count_attributes(message: &Message) -> usize {
@@ -100,7 +99,10 @@ fn mark(message: &Message, former_id: Option<&str>) -> Option<MessageAttributeVa
 /// Returns the `OriginalMessageId` of a message that has no identity attribute. That id may lead to
 /// the message's record, or belong to another message, because no hash ties it to the body.
 pub(super) fn doubtful_id(message: &Message) -> Option<&str> {
-    former_id(message).filter(|_| attribute(message, Delivery::IDENTITY_ATTRIBUTE).is_none())
+    if attribute(message, Delivery::IDENTITY_ATTRIBUTE).is_some() {
+        return None;
+    }
+    former_id(message)
 }
 
 /// Returns the id under which a message failed, if a function seems to have sent it here.
@@ -114,13 +116,17 @@ fn former_id(message: &Message) -> Option<&str> {
     let is_ours = !is_moved_by_sqs
         && !may_be_forwarded(message)
         && (has_our_reason(message) || is_full(message));
-    attribute(message, ORIGINAL_ID).filter(|_| is_ours)
+    if is_ours {
+        attribute(message, ORIGINAL_ID)
+    } else {
+        None
+    }
 }
 
 /// Returns whether `SqsRetries` has set the message's `FailureReason`. A dead letter of stored
 /// format 1 has no identity, so only the text of its reason can tell.
 fn has_our_reason(message: &Message) -> bool {
     attribute(message, "FailureReason").is_some_and(|why| {
-        has_identity_of_its_body(message) || why.starts_with(FixedText::HandlerFailed.as_str())
+        identity_matches_body(message) || why.starts_with(FixedText::HandlerFailed.as_str())
     })
 }

@@ -130,14 +130,20 @@ impl Judge {
 
     /// Returns whether a move would give this message another key.
     pub(super) fn loses_key(&self, message: &Message) -> bool {
-        self.uses_identity && !self.marked(message).is_some_and(|one| identity::fits(&one))
+        self.uses_identity
+            && !self
+                .marked(message)
+                .is_some_and(|marked| identity::fits(&marked))
     }
 
     /// Returns the message with its original message id in an attribute. Returns `None` if that
     /// would change an attribute that is part of the key.
     pub(super) fn marked(&self, message: &Message) -> Option<Message> {
-        let former_id = identity::doubtful_id(message);
-        let former_id = former_id.filter(|_| self.original_id == Some(OriginalId::Use));
+        let former_id = if self.original_id == Some(OriginalId::Use) {
+            identity::doubtful_id(message)
+        } else {
+            None
+        };
         let marked = identity::marked(message, former_id);
         let is_changed = |place: &KeyPlace| match place {
             KeyPlace::Attribute(name) => {
@@ -168,11 +174,16 @@ impl Judge {
         let mut previews = self
             .preview(messages, arn, self.envelope, &self.fingerprint_at)
             .await?;
-        let runs = try_join_all(previews.iter_mut().map(|one| self.read_run_record(one))).await?;
+        let runs = try_join_all(
+            previews
+                .iter_mut()
+                .map(|preview| self.read_run_record(preview)),
+        )
+        .await?;
         let (runs, doubts): (Vec<_>, Vec<_>) = runs.into_iter().unzip();
         self.seen_work.compare(&mut previews, &runs).await?;
         self.remember_rivals(&mut previews);
-        for ((message, mut preview), (run, of_run)) in messages
+        for ((message, mut preview), (run, run_doubt)) in messages
             .iter()
             .zip(previews)
             .zip(runs.into_iter().zip(doubts))
@@ -181,10 +192,10 @@ impl Judge {
             let mut other_payload = None;
             let doubt = match &preview.uncompared {
                 _ if self.has_two_keys(message) => Some(Doubt::TwoIds),
-                _ if of_run.is_some() => of_run,
+                _ if run_doubt.is_some() => run_doubt,
                 Some(stored) => {
-                    let of_envelope = self.doubt_envelope(message, arn, &preview).await?;
-                    Some(of_envelope.unwrap_or_else(|| self.uncompared(stored)))
+                    let envelope_doubt = self.doubt_envelope(message, arn, &preview).await?;
+                    Some(envelope_doubt.unwrap_or_else(|| self.uncompared(stored)))
                 }
                 None if is_key_only(&preview)
                     && !preview.repeats_work
@@ -211,7 +222,11 @@ impl Judge {
             let has_unread_key = preview.record_id.is_none() && payload.is_some();
             verdicts.push(Verdict {
                 // If the key is the message id, no other body can have it, so no note is needed.
-                note: Note::new(message, &preview).filter(|_| !self.uses_identity),
+                note: if self.uses_identity {
+                    None
+                } else {
+                    Note::new(message, &preview)
+                },
                 payload,
                 other_payload,
                 moved_rival: None,
@@ -224,7 +239,7 @@ impl Judge {
         }
         let rivals = verdicts
             .iter()
-            .map(|one| self.notes.rival(one.note.as_ref()));
+            .map(|verdict| self.notes.rival(verdict.note.as_ref()));
         let rivals = try_join_all(rivals).await?;
         for (verdict, rival) in verdicts.iter_mut().zip(rivals) {
             verdict.moved_rival = rival;
@@ -250,10 +265,8 @@ impl Judge {
         preview: &Preview,
         doubt: Option<Doubt>,
     ) -> Option<Doubt> {
-        let (mut doubts, id) = (
-            self.doubts.borrow_mut(),
-            message.message_id().unwrap_or_default(),
-        );
+        let mut doubts = self.doubts.borrow_mut();
+        let id = message.message_id().unwrap_or_default();
         if let Some(doubt) = &doubt {
             doubts.entry(id.to_owned()).or_insert_with(|| doubt.clone());
         }
@@ -280,7 +293,7 @@ impl Judge {
                 && preview
                     .record
                     .as_ref()
-                    .is_some_and(|one| one.fingerprint.is_some());
+                    .is_some_and(|record| record.fingerprint.is_some());
             if preview.is_begun_with_another_payload
                 || (is_held && !is_compared && !self.uses_identity)
             {
@@ -301,8 +314,10 @@ impl Judge {
         &self,
         preview: &mut Preview,
     ) -> Result<(Option<Record>, Option<Doubt>), Failure> {
-        let may_run = !matches!(preview.forecast, Forecast::Duplicate);
-        let id = preview.record_id.as_deref().filter(|_| may_run);
+        if matches!(preview.forecast, Forecast::Duplicate) {
+            return Ok((None, None));
+        }
+        let id = preview.record_id.as_deref();
         let Some(id) = id.and_then(|id| RecordId::parse(id).run()) else {
             return Ok((None, None));
         };
@@ -327,7 +342,8 @@ impl Judge {
         preview: &mut Preview,
     ) -> Result<Vec<(RecordId, Record)>, Failure> {
         let same_key = (preview.record_id.as_deref()).and_then(|id| RecordId::parse(id).run());
-        let unfinished = (preview.record.iter()).filter(|one| one.status != Status::Completed);
+        let unfinished =
+            (preview.record.iter()).filter(|record| record.status != Status::Completed);
         let ids = Vec::from_iter(unfinished.flat_map(noted_runs));
         let mut runs = Vec::new();
         for id in ids {
@@ -349,7 +365,9 @@ impl Judge {
         message: &Message,
         arn: &str,
     ) -> Result<Option<Payload>, Failure> {
-        let others = Wrapping::value_variants().iter().map(|&one| one.into());
+        let others = Wrapping::value_variants()
+            .iter()
+            .map(|&wrapping| wrapping.into());
         for envelope in std::iter::once(self.envelope).chain(others) {
             let mut previews = self
                 .preview(std::slice::from_ref(message), arn, envelope, &[])
@@ -391,12 +409,13 @@ impl Judge {
         let others = self
             .preview(std::slice::from_ref(message), arn, other, &[])
             .await?;
-        let differs = |one: &Preview| one.record_id.is_some() && one.record_id != own.record_id;
-        let mut has_record = others.iter().any(|one| one.has_record);
+        let differs =
+            |other: &Preview| other.record_id.is_some() && other.record_id != own.record_id;
+        let mut has_record = others.iter().any(|other| other.has_record);
         for id in others
             .iter()
-            .filter(|one| differs(one))
-            .flat_map(|one| &one.record_id)
+            .filter(|other| differs(other))
+            .flat_map(|other| &other.record_id)
         {
             let id = RecordId::parse(id);
             has_record = has_record || state_under(&self.client, &self.table, &id).await?.is_some();

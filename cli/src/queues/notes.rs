@@ -42,10 +42,10 @@ impl Note {
     /// Returns `None` if the message has no key, or if its record would make the function reject
     /// it. A done message does get a note, because it can run again after `forget`.
     pub(super) fn new(message: &Message, preview: &Preview) -> Option<Self> {
-        let record_id = preview
-            .record_id
-            .as_ref()
-            .filter(|_| is_open(preview) || preview.is_done)?;
+        if !is_open(preview) && !preview.is_done {
+            return None;
+        }
+        let record_id = preview.record_id.as_ref()?;
         Some(Self {
             id: Delivery::identity_value(NOTE, record_id),
             message: message.message_id.clone()?,
@@ -60,7 +60,11 @@ impl Note {
         let text = |name| stored.get(name)?.as_s().ok();
         let end: u64 = stored.get(EXPIRATION)?.as_n().ok()?.parse().ok()?;
         let differs = *text(FINGERPRINT)? != self.fingerprint && *text(BODY)? != self.body;
-        text(MESSAGE).filter(|_| differs && end >= now()).cloned()
+        if differs && end >= now() {
+            text(MESSAGE).cloned()
+        } else {
+            None
+        }
     }
 }
 
@@ -104,7 +108,10 @@ impl Notes {
 
     /// Returns the id of a moved message with the same key and another payload.
     pub(super) async fn rival(&self, note: Option<&Note>) -> Result<Option<String>, Failure> {
-        let Some(note) = note.filter(|_| self.is_read.get()) else {
+        if !self.is_read.get() {
+            return Ok(None);
+        }
+        let Some(note) = note else {
             return Ok(None);
         };
         let request = self.client.get_item().table_name(&self.table);

@@ -39,7 +39,7 @@ const WAITS: [i32; 3] = [1, 1, 0];
 /// filling.
 const SPARE_RECEIVES: usize = 10;
 /// The number of consecutive failed requests after which the command stops giving messages back.
-const MOST_FAILURES: usize = 3;
+const MAX_FAILURES: usize = 3;
 
 /// A queue that is read from its start to its end.
 pub(super) struct Queue<'a> {
@@ -174,7 +174,8 @@ impl<'a> Queue<'a> {
                 }
                 // Give the messages that stay back, to make room for unread ones below the limit.
                 self.give_back().await;
-                (empty_answers, self.seen_again) = (0, 0);
+                empty_answers = 0;
+                self.seen_again = 0;
                 continue;
             }
             let received = received.map_err(cannot(format!("receive from {}", self.name())))?;
@@ -188,7 +189,7 @@ impl<'a> Queue<'a> {
             messages.retain_mut(|message| {
                 // One reply can contain a message twice, and only its last receipt handle deletes
                 // it.
-                message.receipt_handle = self.kept.receipt_of(message);
+                message.receipt_handle = self.kept.latest_receipt(message);
                 let is_new = self.is_new(message);
                 if !is_new {
                     self.seen_again += 1;
@@ -202,7 +203,8 @@ impl<'a> Queue<'a> {
                 self.spare_receives -= 1;
             }
             if !messages.is_empty() {
-                (self.seen_again, self.is_at_limit) = (0, false);
+                self.seen_again = 0;
+                self.is_at_limit = false;
                 return Ok(messages);
             }
         }
@@ -264,7 +266,8 @@ impl<'a> Queue<'a> {
         self.give_back().await;
         self.size = self.size.max(self.count_seen().saturating_sub(self.hidden));
         self.seen.clear();
-        (self.seen_again, self.is_at_limit) = (0, false);
+        self.seen_again = 0;
+        self.is_at_limit = false;
         self.spare_receives = SPARE_RECEIVES;
     }
 
@@ -337,7 +340,7 @@ impl<'a> Queue<'a> {
         // Only the latest receipt handle of a message deletes it.
         let request = self.client.delete_message().queue_url(&self.url);
         let deleted = request
-            .set_receipt_handle(self.kept.receipt_of(message))
+            .set_receipt_handle(self.kept.latest_receipt(message))
             .send()
             .await;
         deleted
@@ -464,17 +467,21 @@ impl<'a> Queue<'a> {
     /// visibility timeout ends.
     pub(super) async fn give_back(&mut self) {
         let kept = self.kept.take();
-        let (mut hidden, mut why) = (0, String::new());
+        let mut hidden = 0;
+        let mut why = String::new();
         let mut failures = 0;
         for receipts in kept.chunks(BATCH) {
-            if failures == MOST_FAILURES {
+            if failures == MAX_FAILURES {
                 hidden += receipts.len();
                 continue;
             }
             match self.hide_for(receipts, 0).await {
                 Ok(refusals) => {
                     failures = 0;
-                    for refusal in refusals.iter().filter(|one| !is_no_longer_ours(one)) {
+                    for refusal in refusals
+                        .iter()
+                        .filter(|refusal| !is_no_longer_ours(refusal))
+                    {
                         hidden += 1;
                         why = format!(
                             "can't give messages back to {}: {}",

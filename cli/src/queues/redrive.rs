@@ -29,13 +29,14 @@ use crate::visible::Lines;
 const MAY_LACK_NOTES: &str = "warning: the redrive has stopped early, so records may not be noted yet. Run it again soon, before \
     DynamoDB deletes expired records. More: docs/redrive.md#notes-in-the-idempotency-table";
 
-const OUT_OF_ORDER: &str = "these messages come after the newer ones of their groups, so an old state can replace a newer \
+const ORDER_WARNING: &str = "these messages come after the newer ones of their groups, so an old state can replace a newer \
     one. First read docs/operating.md#before-you-redrive-a-fifo-queue";
 
 /// Runs `redrive`: moves the messages that would run, and with `--all` also those that the function
 /// would only delete.
 pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
-    let (options, table) = (&arguments.queue, &arguments.function.table);
+    let options = &arguments.queue;
+    let table = &arguments.function.table;
     let to = arguments.to.as_ref();
     let names = [&options.name, table]
         .into_iter()
@@ -54,7 +55,7 @@ pub(crate) async fn redrive(arguments: Redrive) -> Result<Exit, Failure> {
             queue.name()
         )));
     };
-    let target = url(&clients.sqs, target, Address::of(&queue.arn).account).await;
+    let target = url(&clients.sqs, target, Address::parse(&queue.arn).account).await;
     let target = target.map_err(|why| match to {
         Some(_) => why,
         None => Failure::new(format!(
@@ -152,7 +153,7 @@ fn print_counts(counts: &Counts) -> Result<(), Failure> {
         counts: &'a Counts,
         held: BTreeSet<Line<'a>>,
     }
-    let held = counts.lines_of_held();
+    let held = counts.held_lines();
     print_json(&Output { counts, held })
 }
 
@@ -162,7 +163,8 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
     } else {
         "moved"
     };
-    let (done, mut held) = (counts.done(), counts.lines_of_held());
+    let done = counts.done();
+    let mut held = counts.held_lines();
     // The messages of another queue get one remark together.
     held.retain(|line| line.reason_code != Topic::OtherQueue);
     let mut text = Lines::default();
@@ -173,10 +175,11 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
         held.len()
     );
     if counts.dry_run && counts.moved > 0 && is_fifo(target) {
-        let _ = writeln!(text, "{OUT_OF_ORDER}");
+        let _ = writeln!(text, "{ORDER_WARNING}");
     }
     for line in &held {
-        let (id, code) = (line.message_id, line.reason_code);
+        let id = line.message_id;
+        let code = line.reason_code;
         let _ = writeln!(
             text,
             "held  {id}  {}  {}",
@@ -201,9 +204,9 @@ fn text(counts: &Counts, queue: &str, target: &str) -> String {
 /// Returns what a person should know about the messages that are not held.
 fn remarks(counts: &Counts, queue: &str, target: &str) -> Vec<(Topic, String)> {
     let mut remarks = Vec::new();
-    let mut count = |count: usize, topic: Topic, what: &str| {
+    let mut count = |count: usize, topic: Topic, remark: &str| {
         if count > 0 {
-            remarks.push((topic, format!("{count} {what}")));
+            remarks.push((topic, format!("{count} {remark}")));
         }
     };
     let done =
@@ -219,7 +222,8 @@ fn remarks(counts: &Counts, queue: &str, target: &str) -> Vec<(Topic, String)> {
     };
     let failed = format!("of the moved messages failed again and are back in {queue}{order}");
     count(counts.failed_again, Topic::FailedAgain, &failed);
-    let (mut other_queues, mut caveat) = (BTreeMap::<&str, usize>::new(), "");
+    let mut other_queues = BTreeMap::<&str, usize>::new();
+    let mut caveat = "";
     for reason in counts.reasons() {
         match reason {
             Reason::OtherQueue(other) => *other_queues.entry(other).or_default() += 1,
@@ -228,19 +232,19 @@ fn remarks(counts: &Counts, queue: &str, target: &str) -> Vec<(Topic, String)> {
         }
     }
     for (other, number) in other_queues {
-        let what = format!("stay, because they come from {other}: use --from {other}{caveat}");
-        count(number, Topic::OtherQueue, &what);
+        let remark = format!("stay, because they come from {other}: use --from {other}{caveat}");
+        count(number, Topic::OtherQueue, &remark);
     }
     let in_both = format!("may be in both queues: {}", counts.uncertain.join(", "));
     count(counts.uncertain.len(), Topic::InBothQueues, &in_both);
     for id in &counts.key_only {
-        let what = format!("{id} is done by key only, so its body was not compared");
-        remarks.push((Topic::KeyOnly, what));
+        let remark = format!("{id} is done by key only, so its body was not compared");
+        remarks.push((Topic::KeyOnly, remark));
     }
     for id in &counts.doubtful_source {
-        let what =
+        let remark =
             format!("{id} names no source and was not held: check that it is this function's");
-        remarks.push((Topic::UnknownSource, what));
+        remarks.push((Topic::UnknownSource, remark));
     }
     remarks
 }

@@ -86,15 +86,19 @@ struct Line {
 
 impl Line {
     fn doubt_source(&mut self) {
-        (self.forecast, self.record_id) = (UNCHECKED, None);
-        (self.reason, self.remark, self.facts) = (None, None, None);
+        self.forecast = UNCHECKED;
+        self.record_id = None;
+        self.reason = None;
+        self.remark = None;
+        self.facts = None;
         self.steps_without_result = Unsettled::default();
         self.add_reason(&Topic::UnknownSource.after(UNKNOWN_SOURCE));
     }
 
     /// Marks the message as held, and adds the reason to the printed line unless it is named there.
     fn hold(&mut self, topic: Topic, why: &str) {
-        (self.action, self.reason_code) = (HOLD, Some(topic.name()));
+        self.action = HOLD;
+        self.reason_code = Some(topic.name());
         self.remark = Some(match self.remark.take() {
             Some(remark) if remark.contains(&topic.after("")) => remark,
             Some(remark) => format!("{remark}; {}", topic.after(why)),
@@ -125,7 +129,8 @@ impl Line {
 
 /// Prints a forecast for each message of a queue.
 pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure> {
-    let (options, table) = (&arguments.queue, &arguments.function.table);
+    let options = &arguments.queue;
+    let table = &arguments.function.table;
     let clients =
         Clients::connect_for([&options.name, table].into_iter().chain(&options.from)).await?;
     let judge = Judge::new(clients.dynamodb.clone(), &arguments.function)?;
@@ -186,9 +191,10 @@ async fn read(
     source: &Source,
     evidence: &mut Evidence<'_>,
 ) -> Result<Vec<Line>, Failure> {
-    let (mut lines, mut conflicts) = (Vec::<Line>::new(), Conflicts::default());
+    let mut lines = Vec::<Line>::new();
+    let mut conflicts = Conflicts::default();
     let progress = Progress::new("messages", Some(queue.size));
-    let is_of_fifo = is_fifo(&queue.arn);
+    let is_fifo_queue = is_fifo(&queue.arn);
     loop {
         let messages = queue.next().await?;
         if messages.is_empty() {
@@ -234,9 +240,9 @@ async fn read(
             if is_own {
                 evidence.note(&message, &verdict, &judge.seen_work);
             }
-            let risks = Risks::of(&message, &verdict.preview, verdict.run.is_some(), judge);
-            let facts = Facts::new(&verdict, &risks, judge, is_of_fifo);
-            let steps_without_result = Unsettled::of(&verdict);
+            let risks = Risks::new(&message, &verdict.preview, verdict.run.is_some(), judge);
+            let facts = Facts::new(&verdict, &risks, judge, is_fifo_queue);
+            let steps_without_result = Unsettled::from_verdict(&verdict);
             let Verdict {
                 preview,
                 doubt,
@@ -248,7 +254,7 @@ async fn read(
             let (forecast, reason) = match &doubt {
                 Some(doubt) => (UNCHECKED, Some(doubt.in_json())),
                 None => (
-                    verdict_of(&preview),
+                    verdict_label(&preview),
                     reason(&preview, judge.loses_key(&message)),
                 ),
             };
@@ -259,7 +265,7 @@ async fn read(
                 reason_code: None,
                 steps_without_result,
                 facts: Some(facts),
-                group: ordered_group(&message, is_of_fifo),
+                group: ordered_group(&message, is_fifo_queue),
                 remark: doubt.map(summary).or_else(|| reason.clone()),
                 is_completed: preview
                     .record
@@ -269,7 +275,11 @@ async fn read(
                 message_id: message.message_id.unwrap_or_default(),
                 record_id: preview.record_id.as_deref().map(str::to_owned),
                 forecast,
-                moved_rival: moved_rival.filter(|_| conflicts::is_open(&preview)),
+                moved_rival: if conflicts::is_open(&preview) {
+                    moved_rival
+                } else {
+                    None
+                },
                 reason,
                 payload,
             };
@@ -278,7 +288,7 @@ async fn read(
             } else if forecast != UNCHECKED && is_key_only(&preview) {
                 line.add_reason(&Topic::KeyOnly.after(KEY_ONLY));
             }
-            if let Some(run) = run.filter(|_| is_own) {
+            if is_own && let Some(run) = run {
                 line.add_reason(&format!("a call of `run` has its key, and {}", work(&run)));
             }
             if is_own && source.may_be_chained {
@@ -321,7 +331,7 @@ fn add_actions(lines: &mut [Line], conflicts: &Conflicts) {
         let action = decide(&facts, &overrides);
         let is_waiting = group
             .as_ref()
-            .is_some_and(|one| blocked_groups.contains(one));
+            .is_some_and(|group| blocked_groups.contains(group));
         match &action {
             Action::Move if is_waiting => line.hold(Topic::Waiting, WAITING),
             Action::Move => line.action = MOVE,
@@ -335,7 +345,7 @@ fn add_actions(lines: &mut [Line], conflicts: &Conflicts) {
 }
 
 /// Returns the verdict that starts a message's line.
-fn verdict_of(preview: &Preview) -> &'static str {
+fn verdict_label(preview: &Preview) -> &'static str {
     match preview.forecast {
         Forecast::Run if preview.is_done => State::DoneAndExpired.as_str(),
         Forecast::Run if preview.repeats_work => State::Expired.as_str(),
@@ -401,7 +411,7 @@ fn text(lines: &[Line]) -> String {
         *counts.entry(line.forecast).or_default() += 1;
         let record = line.record_id.as_deref().unwrap_or("-");
         let reason = line.remark.as_deref();
-        let reason = reason.map_or_else(String::new, |why| format!("  {why}"));
+        let reason = reason.map_or_default(|why| format!("  {why}"));
         let _ = writeln!(
             text,
             "{:<11}  {}  {}  {record}{reason}",

@@ -21,7 +21,7 @@ const BEFORE_SECOND_DELETION: Duration = Duration::from_millis(500);
 
 /// Parts of the error codes with which SQS refuses a whole batch because of the content of a
 /// message.
-const OF_A_MESSAGE: [&str; 4] = [
+const MESSAGE_CONTENT_ERRORS: [&str; 4] = [
     "BatchRequestTooLong",
     "InvalidMessageContents",
     "InvalidParameterValue",
@@ -41,9 +41,9 @@ pub(super) struct Failed {
 
 impl Failed {
     /// Returns a failure that leaves open whether the request was applied.
-    pub(super) fn uncertain(what: &str, why: &str) -> Self {
+    pub(super) fn uncertain(action: &str, why: &str) -> Self {
         Self {
-            why: Failure::new(format!("can't {what}: {why}")),
+            why: Failure::new(format!("can't {action}: {why}")),
             may_be_applied: true,
             blames_a_message: false,
         }
@@ -102,27 +102,27 @@ impl Requests {
         if messages.is_empty() {
             return Ok(());
         }
-        let what = format!("delete from {}", queue.name());
+        let action = format!("delete from {}", queue.name());
         let entries = messages.iter().enumerate().filter_map(|(at, message)| {
             let entry = DeleteMessageBatchRequestEntry::builder().id(at.to_string());
             entry.receipt_handle(message.receipt_handle()?).build().ok()
         });
         let request = self.0.delete_message_batch().queue_url(&queue.url);
         let request = request.set_entries(Some(entries.collect()));
-        let deleted = repeat_throttled(&what, || request.clone().send()).await?;
+        let deleted = repeat_throttled(&action, || request.clone().send()).await?;
         let mut ids = (0_usize..).map(|at| at.to_string());
         let is_gone = |_: &mut Message| {
             ids.next()
-                .is_some_and(|id| deleted.successful.iter().any(|one| one.id == id))
+                .is_some_and(|id| deleted.successful.iter().any(|entry| entry.id == id))
         };
         for message in messages.extract_if(.., is_gone) {
             queue.note_deleted(&message);
         }
         match deleted.failed.first() {
             _ if messages.is_empty() => Ok(()),
-            None => Err(Failed::uncertain(&what, INCOMPLETE)),
+            None => Err(Failed::uncertain(&action, INCOMPLETE)),
             Some(refusal) => Err(Failed {
-                why: Failure::new(format!("can't {what}: {}", reason(refusal))),
+                why: Failure::new(format!("can't {action}: {}", reason(refusal))),
                 may_be_applied: deleted.failed.len() < messages.len()
                     || deleted.failed.iter().any(may_be_applied),
                 blames_a_message: false,
@@ -147,7 +147,7 @@ pub(super) fn reason(refusal: &BatchResultErrorEntry) -> &str {
 }
 
 async fn repeat_throttled<T, E>(
-    what: &str,
+    action: &str,
     send: impl AsyncFn() -> Result<T, SdkError<E>>,
 ) -> Result<T, Failed>
 where
@@ -170,8 +170,10 @@ where
             }
             _ => {
                 return Err(Failed {
-                    blames_a_message: OF_A_MESSAGE.iter().any(|one| code.contains(one)),
-                    why: cannot(what)(error),
+                    blames_a_message: MESSAGE_CONTENT_ERRORS
+                        .iter()
+                        .any(|part| code.contains(part)),
+                    why: cannot(action)(error),
                     may_be_applied: !is_refused,
                 });
             }

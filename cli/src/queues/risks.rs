@@ -29,7 +29,7 @@ pub(super) struct Risks {
 }
 
 impl Risks {
-    pub(super) fn of(message: &Message, preview: &Preview, has_run: bool, judge: &Judge) -> Self {
+    pub(super) fn new(message: &Message, preview: &Preview, has_run: bool, judge: &Judge) -> Self {
         let has_no_key = preview.record_id.is_none();
         let loses_record = (preview.has_record || has_no_key) && judge.loses_key(message);
         Self {

@@ -18,8 +18,7 @@ use crate::output::tell;
 use crate::record_id::RecordId;
 use crate::records::{EndNote, has_work};
 
-/// The longest time for which a queue keeps a message.
-const LONGEST_STAY: Duration = Duration::from_secs(14 * 24 * 60 * 60);
+const MAX_QUEUE_RETENTION: Duration = Duration::from_hours(14 * 24);
 
 const NOT_NOTED: &str = "warning: records are not noted. Once DynamoDB has deleted one, the next redrive moves its message, \
     which repeats its work";
@@ -36,8 +35,7 @@ pub(super) struct SeenWork {
     known: RefCell<BTreeMap<RecordId, Option<EndNote>>>,
     /// The notes that this command has stored.
     written: RefCell<BTreeMap<RecordId, EndNote>>,
-    /// The warnings about notes so far.
-    told: RefCell<HashSet<&'static str>>,
+    warnings: RefCell<HashSet<&'static str>>,
 }
 
 impl SeenWork {
@@ -49,13 +47,14 @@ impl SeenWork {
             moves_all: false,
             known: RefCell::default(),
             written: RefCell::default(),
-            told: RefCell::default(),
+            warnings: RefCell::default(),
         }
     }
 
     /// Turns on the writing of notes.
     pub(super) fn leave_notes(&mut self, moves_all: bool) {
-        (self.leaves_notes, self.moves_all) = (true.into(), moves_all);
+        self.leaves_notes = true.into();
+        self.moves_all = moves_all;
     }
 
     /// Returns whether the message has or had a record with work.
@@ -66,7 +65,7 @@ impl SeenWork {
 
     /// Returns whether each note could be read or written.
     pub(super) fn is_complete(&self) -> bool {
-        self.told.borrow().is_empty()
+        self.warnings.borrow().is_empty()
     }
 
     /// Sets `repeats_work` on each preview whose key had work that its record no longer shows,
@@ -83,14 +82,14 @@ impl SeenWork {
             };
             let may_run = !matches!(preview.forecast, Forecast::Duplicate);
             // A moved message can wait in its queue, and then as a dead letter again.
-            let longest_wait = LONGEST_STAY * if may_run || self.moves_all { 2 } else { 1 };
-            let horizon = Moment::at(SystemTime::now() + longest_wait).seconds;
+            let max_wait = MAX_QUEUE_RETENTION * if may_run || self.moves_all { 2 } else { 1 };
+            let horizon = Moment::at(SystemTime::now() + max_wait).seconds;
             let needs_storing = |note: &EndNote| self.leaves_notes.get() && note.end <= horizon;
             let run = id.run().map(|id| (id, run));
             for (id, record) in [(id, &preview.record)].into_iter().chain(run) {
                 let record = record.as_ref().filter(|record| has_work(record));
                 let own = record.map(EndNote::of);
-                let is_completed = record.is_some_and(|one| one.status == Status::Completed);
+                let is_completed = record.is_some_and(|record| record.status == Status::Completed);
                 let needs_note = own.as_ref().is_some_and(needs_storing);
                 let earlier = if (may_run && !is_completed) || needs_note {
                     self.look_up(&id).await?
@@ -144,9 +143,9 @@ impl SeenWork {
         Ok(())
     }
 
-    fn warn(&self, what: &'static str, why: &Failure) {
-        if self.told.borrow_mut().insert(what) {
-            tell(&format!("{what}: {why}"));
+    fn warn(&self, warning: &'static str, why: &Failure) {
+        if self.warnings.borrow_mut().insert(warning) {
+            tell(&format!("{warning}: {why}"));
         }
     }
 }

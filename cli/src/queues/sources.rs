@@ -74,19 +74,24 @@ impl Source {
     ) -> Result<Self, Failure> {
         let all = list(client, dead).await;
         let queue = match (&options.from, all.as_deref()) {
-            (Some(one), _) => Some(one),
-            (None, Ok([one])) if target.is_none_or(|to| is_same(one, to)) => Some(one),
+            (Some(from), _) => Some(from),
+            (None, Ok([only])) if target.is_none_or(|to| is_same(only, to)) => Some(only),
             (None, Err(why)) if target.is_none() => {
                 return Err(Failure::new(format!(
                     "{why}; name the function's queue with --from"
                 )));
             }
             (None, Ok([]) | Err(_)) => target,
-            (None, Ok(all)) if target.is_some_and(|to| all.iter().any(|one| is_same(one, to))) => {
+            (None, Ok(all))
+                if target.is_some_and(|to| all.iter().any(|source| is_same(source, to))) =>
+            {
                 target
             }
             (None, Ok(all)) => {
-                let names: Vec<&str> = all.iter().map(|one| Address::of(one).name).collect();
+                let names: Vec<&str> = all
+                    .iter()
+                    .map(|source| Address::parse(source).name)
+                    .collect();
                 return Err(Failure::new(format!(
                     "{} takes the failed messages of {}: name the function's queue with --from",
                     dead.name(),
@@ -95,7 +100,7 @@ impl Source {
             }
         };
         if let (Some(own), Ok(all @ [first, ..])) = (queue, all.as_deref())
-            && !all.iter().any(|one| is_same(one, own))
+            && !all.iter().any(|source| is_same(source, own))
         {
             tell(&format!(
                 "warning: {own} does not send its failed messages to {}, but {first} does: check --from, or messages may reach another function",
@@ -117,7 +122,7 @@ impl Source {
             }
             Ok(all) => all
                 .iter()
-                .all(|one| queue.is_some_and(|own| is_same(one, own))),
+                .all(|source| queue.is_some_and(|own| is_same(source, own))),
             Err(Failure { sentence: why, .. }) => {
                 tell(why);
                 false
@@ -125,7 +130,7 @@ impl Source {
         };
         let has_sources = match queue {
             Some(own) => {
-                let listed = all.iter().flatten().find(|one| is_same(one, own));
+                let listed = all.iter().flatten().find(|source| is_same(source, own));
                 has_sources(client, listed.unwrap_or(own), dead).await
             }
             None => Ok(false),
@@ -155,7 +160,7 @@ impl Source {
     pub(super) fn note(&self, messages: &[Message]) {
         if messages
             .iter()
-            .any(|one| matches!(self.origin(one), Origin::Other(_)))
+            .any(|message| matches!(self.origin(message), Origin::Other(_)))
         {
             self.has_met_another.set(true);
         }
@@ -164,13 +169,13 @@ impl Source {
     /// Returns an error text if the function's queue was guessed, and a message from another queue
     /// has appeared since. The options could then describe the function of either queue.
     pub(super) fn doubt(&self) -> Option<String> {
-        let guess = self
-            .queue
-            .as_ref()
-            .filter(|_| self.is_guessed && self.has_met_another.get())?;
+        if !self.is_guessed || !self.has_met_another.get() {
+            return None;
+        }
+        let guess = self.queue.as_ref()?;
         Some(format!(
             "the dead letters come from other queues than {}, too: name the function's with --from",
-            Address::of(guess).name
+            Address::parse(guess).name
         ))
     }
 
@@ -197,8 +202,8 @@ impl Source {
                     Origin::Own
                 }
             }
-            Some(arn) => Origin::Other(Address::of(arn).name),
-            None if self.includes_unknown || (self.is_alone() && !is_of_a_service(message)) => {
+            Some(arn) => Origin::Other(Address::parse(arn).name),
+            None if self.includes_unknown || (self.is_alone() && !is_from_a_service(message)) => {
                 Origin::Own
             }
             None => Origin::Unknown,
@@ -214,7 +219,7 @@ fn source_arn(message: &Message) -> Option<&String> {
 
 /// Returns whether another AWS service seems to have sent the message to the dead-letter queue. SQS
 /// does not list such services as sources.
-fn is_of_a_service(message: &Message) -> bool {
+fn is_from_a_service(message: &Message) -> bool {
     let text = message.body().unwrap_or_default();
     let body = serde_json::from_str::<Value>(text);
     let has = |name: &&str| match &body {
@@ -230,7 +235,7 @@ fn is_of_a_service(message: &Message) -> bool {
 /// Returns whether `queue`, a source of `dead`, is itself the dead-letter queue of other queues.
 /// Returns `false` if `queue` no longer exists.
 async fn has_sources(client: &Client, queue: &str, dead: &Queue<'_>) -> Result<bool, Failure> {
-    let Some(url) = find_url(client, queue, Address::of(&dead.arn).account).await? else {
+    let Some(url) = find_url(client, queue, Address::parse(&dead.arn).account).await? else {
         return Ok(false);
     };
     match client
@@ -239,7 +244,10 @@ async fn has_sources(client: &Client, queue: &str, dead: &Queue<'_>) -> Result<b
         .send()
         .await
     {
-        Ok(found) => Ok(found.queue_urls.iter().any(|one| !is_same(one, queue))),
+        Ok(found) => Ok(found
+            .queue_urls
+            .iter()
+            .any(|source| !is_same(source, queue))),
         Err(error) if is_missing(&error) || is_unknown_operation(error.code()) => Ok(false),
         Err(error) => Err(cannot(format!("find the queues before {queue}"))(error)),
     }
@@ -251,16 +259,16 @@ fn is_unknown_operation(code: Option<&str>) -> bool {
 }
 
 async fn list(client: &Client, dead: &Queue<'_>) -> Result<Vec<String>, Failure> {
-    let what = format!("find the queues before {}", dead.name());
+    let action = format!("find the queues before {}", dead.name());
     let request = client.list_dead_letter_source_queues().queue_url(&dead.url);
     match request.send().await {
         Ok(found) => return Ok(found.queue_urls),
         // An emulator may lack this operation. The redrive policies of all queues give the same
         // answer.
         Err(error) if is_unknown_operation(error.code()) => {}
-        Err(error) => return Err(cannot(what)(error)),
+        Err(error) => return Err(cannot(action)(error)),
     }
-    let all = client.list_queues().send().await.map_err(cannot(&what))?;
+    let all = client.list_queues().send().await.map_err(cannot(&action))?;
     let mut sources = Vec::new();
     for url in all.queue_urls() {
         let name = QueueAttributeName::RedrivePolicy;
@@ -268,7 +276,7 @@ async fn list(client: &Client, dead: &Queue<'_>) -> Result<Vec<String>, Failure>
         let policy = match request.attribute_names(name.clone()).send().await {
             Ok(found) => found.attributes.unwrap_or_default().remove(&name),
             Err(error) if is_missing(&error) => None,
-            Err(error) => return Err(cannot(what)(error)),
+            Err(error) => return Err(cannot(action)(error)),
         };
         let policy: Value = serde_json::from_str(&policy.unwrap_or_default()).unwrap_or_default();
         if policy

@@ -21,7 +21,8 @@ pub(super) async fn state_under(
     table: &str,
     id: &RecordId,
 ) -> Result<Option<State>, Failure> {
-    let (store, run) = (store(client.clone(), table), id.run());
+    let store = store(client.clone(), table);
+    let run = id.run();
     if let RecordView::Record(record) = read_any(&store, id).await? {
         return Ok(Some(State::of(&record, Moment::at(SystemTime::now()))));
     }

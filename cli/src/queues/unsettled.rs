@@ -31,7 +31,7 @@ struct Begun {
 
 impl Unsettled {
     /// Looks at the message's own record, and at those of its `run`s.
-    pub(super) fn of(verdict: &Verdict) -> Self {
+    pub(super) fn from_verdict(verdict: &Verdict) -> Self {
         let Some(id) = verdict.preview.record_id.as_deref().map(RecordId::parse) else {
             return Self::default();
         };
@@ -94,7 +94,8 @@ pub(super) fn append<'a>(
     let allowed = allowed.iter().flat_map(|(_, steps)| steps.steps());
     let times = Vec::from_iter(allowed.filter_map(|step| step.allowed_again));
     if let Some(&earliest) = times.iter().min() {
-        let (steps, earliest) = (times.len(), ago(earliest, Moment::at(SystemTime::now())));
+        let steps = times.len();
+        let earliest = ago(earliest, Moment::at(SystemTime::now()));
         let _ = writeln!(
             text,
             "{steps} steps were allowed again, the first {earliest}"

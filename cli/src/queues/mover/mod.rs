@@ -109,7 +109,8 @@ impl<'a> Mover<'a> {
             if self.arguments.dry_run {
                 self.counts.moved += chosen.len();
             } else {
-                let (all, mut end) = (self.counts.decided() + chosen.len(), Ok(()));
+                let all = self.counts.decided() + chosen.len();
+                let mut end = Ok(());
                 while end.is_ok() && !chosen.is_empty() && !interrupt::is_asked() {
                     end = self.move_next(queue, &mut chosen).await;
                 }
@@ -131,7 +132,8 @@ impl<'a> Mover<'a> {
         let can_conflict = !self.judge.uses_identity;
         let mut has_unread = true;
         if !queue.counts_receives {
-            let (progress, mut read) = (Progress::new("messages compared", Some(queue.size)), 0);
+            let progress = Progress::new("messages compared", Some(queue.size));
+            let mut read = 0;
             while let messages @ [_, ..] = &queue.next().await?[..] {
                 if read == 0 && !can_conflict && queue.holds_only(messages) {
                     return Ok(Some(messages.to_vec()));
@@ -181,7 +183,7 @@ impl<'a> Mover<'a> {
         let mut messages = messages.to_vec();
         // The function that reads the target queue uses the same records, so its dead letters can
         // conflict with ours. Only those of third queues are left out.
-        messages.retain(|one| !matches!(self.source.origin(one), Origin::Other(name) if !is_same(name, self.target)));
+        messages.retain(|message| !matches!(self.source.origin(message), Origin::Other(name) if !is_same(name, self.target)));
         let verdicts = self.judge.judge(&messages, arn).await?;
         let mut own = Vec::new();
         for (message, verdict) in messages.iter().zip(verdicts) {
@@ -259,12 +261,13 @@ impl<'a> Mover<'a> {
     }
 
     /// Returns whether a message stays because of [`decide`], and counts it if so.
-    fn keeps(&mut self, message: &Message, verdict: Verdict, is_of_fifo: bool) -> bool {
+    fn keeps(&mut self, message: &Message, verdict: Verdict, is_fifo_queue: bool) -> bool {
         let preview = &verdict.preview;
-        let risks = Risks::of(message, preview, verdict.run.is_some(), self.judge);
-        let mut facts = Facts::new(&verdict, &risks, self.judge, is_of_fifo);
-        let payload = verdict.payload.as_ref().filter(|_| !verdict.has_unread_key);
-        facts.rival = self.conflicts.rival(payload);
+        let risks = Risks::new(message, preview, verdict.run.is_some(), self.judge);
+        let mut facts = Facts::new(&verdict, &risks, self.judge, is_fifo_queue);
+        if !verdict.has_unread_key {
+            facts.rival = self.conflicts.rival(verdict.payload.as_ref());
+        }
         let overrides = Overrides::new(self.arguments, message);
         let action = decide(&facts, &overrides);
 
@@ -272,7 +275,7 @@ impl<'a> Mover<'a> {
             self.counts.key_only.push(id(message));
         }
         self.counts.unreadable += usize::from(preview.record_id.is_none());
-        let unsettled = Unsettled::of(&verdict);
+        let unsettled = Unsettled::from_verdict(&verdict);
         if !unsettled.is_empty() {
             self.counts
                 .steps_without_result

@@ -26,7 +26,7 @@ impl Mover<'_> {
         let batch = next_batch(chosen, is_fifo(self.target));
         let mut heads: Vec<_> = batch
             .iter()
-            .filter_map(|one| Some((id(one), self.group(one)?)))
+            .filter_map(|message| Some((id(message), self.group(message)?)))
             .collect();
         let rivals = batch
             .iter()
@@ -63,13 +63,14 @@ impl Mover<'_> {
                     return Err(self.after_notes(failed.why, &batch));
                 }
                 (Err(failed), [only]) => self.refuse(only, &failed.why.sentence),
-                (Err(_), _) => batches.extend(batch.into_iter().rev().map(|one| vec![one])),
+                (Err(_), _) => batches.extend(batch.into_iter().rev().map(|message| vec![message])),
             }
         }
         heads.retain(|(id, _)| !self.counts.sent.contains(id));
         for (_, group) in heads {
-            let behind =
-                chosen.extract_if(.., |one| ordered_group(one, true).as_ref() == Some(&group));
+            let behind = chosen.extract_if(.., |message| {
+                ordered_group(message, true).as_ref() == Some(&group)
+            });
             for message in behind {
                 self.counts.hold(id(&message), Reason::Waiting);
             }
@@ -80,7 +81,9 @@ impl Mover<'_> {
 
     /// Extends an error with the hint that notes of these moves may already be in the table.
     fn after_notes(&self, why: Failure, batch: &[Message]) -> Failure {
-        let has_notes = batch.iter().any(|one| self.notes.contains_key(&id(one)));
+        let has_notes = batch
+            .iter()
+            .any(|message| self.notes.contains_key(&id(message)));
         if !has_notes || !self.judge.notes.are_complete() {
             return why;
         }
@@ -102,25 +105,25 @@ impl Mover<'_> {
         batch: Vec<Message>,
         sent: SendMessageBatchOutput,
     ) -> Result<(), Failure> {
-        let what = format!("send to {}", self.target);
+        let action = format!("send to {}", self.target);
         if sent.successful.len() + sent.failed.len() < batch.len() {
-            return Err(self.in_both(Failed::uncertain(&what, INCOMPLETE), &batch));
+            return Err(self.in_both(Failed::uncertain(&action, INCOMPLETE), &batch));
         }
         let mut accepted = Vec::new();
         for (at, message) in batch.into_iter().enumerate() {
             let entry = at.to_string();
-            if let Some(copy) = sent.successful.iter().find(|one| one.id == entry) {
+            if let Some(copy) = sent.successful.iter().find(|accepted| accepted.id == entry) {
                 queue.note_moved(&message, copy.message_id.clone());
                 self.counts.sent.insert(id(&message));
                 accepted.push(message);
                 continue;
             }
-            match sent.failed.iter().find(|one| one.id == entry) {
+            match sent.failed.iter().find(|refused| refused.id == entry) {
                 Some(refusal) if !may_be_applied(refusal) => self.refuse(&message, reason(refusal)),
                 // SQS has an internal error for about one entry in several thousand. That is no
                 // reason to stop, so the message is reported and the redrive continues.
                 fault => {
-                    let failed = Failed::uncertain(&what, fault.map_or("no reason", reason));
+                    let failed = Failed::uncertain(&action, fault.map_or("no reason", reason));
                     tell(&self.in_both(failed, &[message]).sentence);
                 }
             }
@@ -140,7 +143,7 @@ impl Mover<'_> {
         self.counts.uncertain.extend(ids.iter().cloned());
         let unprotected = messages
             .iter()
-            .filter(|one| self.keyless.contains(&id(one)) || self.judge.loses_key(one));
+            .filter(|message| self.keyless.contains(&id(message)) || self.judge.loses_key(message));
         let unprotected: Vec<String> = unprotected.map(id).collect();
         let advice = if unprotected.is_empty() {
             "You can redrive again, because a copy has the key of its original".to_owned()
