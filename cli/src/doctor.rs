@@ -45,7 +45,7 @@ pub(crate) async fn live(arguments: Doctor) -> Result<Exit, Failure> {
     let are_named = arguments.functions.stack.is_none();
     let (name, scope) = match arguments.functions.stack {
         Some(stack) => {
-            let scope = live::scope_of(&clients, &stack).await?;
+            let scope = live::read_scope(&clients, &stack).await?;
             (stack, scope)
         }
         None => (

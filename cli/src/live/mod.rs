@@ -20,7 +20,7 @@ use lambda_idempotency_rules::model::{
 };
 use lambda_idempotency_rules::{Settings, Signs};
 
-pub(crate) use self::scope::{Scope, scope_of};
+pub(crate) use self::scope::{Scope, read_scope};
 use crate::arn::{Arn, is_same_table, resource_name};
 use crate::clients::Clients;
 use crate::failure::{Failure, cannot, is_missing};
@@ -36,7 +36,9 @@ pub(crate) async fn deployment(
     let all = all_mappings(clients).await.map_err(unread);
     let known = all.as_deref().unwrap_or_default();
     let account = |arn| Some(Arn::parse(arn)?.account);
-    if let Some(own) = known.iter().find_map(|one| account(one.function_arn()?))
+    if let Some(own) = known
+        .iter()
+        .find_map(|mapping| account(mapping.function_arn()?))
         && let Some(name) = scope
             .functions
             .iter()
@@ -46,11 +48,15 @@ pub(crate) async fn deployment(
             "{name} is not in the account {own} of your credentials: use those of its account"
         )));
     }
-    let (mut functions, mut unlisted) = (scope.functions.clone(), Vec::new());
+    let mut functions = scope.functions.clone();
+    let mut unlisted = Vec::new();
     for id in &scope.mappings {
-        let listed = known.iter().find(|one| one.uuid() == Some(id));
-        match listed.and_then(|one| local_name(one.function_arn()?).split(':').next()) {
-            Some(name) if functions.iter().any(|one| local_name(one) == name) => {}
+        let listed = known.iter().find(|mapping| mapping.uuid() == Some(id));
+        match listed.and_then(|mapping| local_name(mapping.function_arn()?).split(':').next()) {
+            Some(name)
+                if functions
+                    .iter()
+                    .any(|function| local_name(function) == name) => {}
             Some(name) => functions.push(name.to_owned()),
             None => {
                 let why = all
@@ -61,7 +67,8 @@ pub(crate) async fn deployment(
             }
         }
     }
-    let (mut names, mut configurations) = (Vec::new(), Vec::new());
+    let mut names = Vec::new();
+    let mut configurations = Vec::new();
     for name in functions {
         let found = configuration(clients, &name).await.map_err(unread);
         match &found {
@@ -74,7 +81,7 @@ pub(crate) async fn deployment(
     let readable = || configurations.iter().flatten();
     let signs = readable().map(|found| Signs {
         declared: are_named.then_some(true),
-        runtime: found.runtime().map(|one| one.as_str().to_owned()),
+        runtime: found.runtime().map(|runtime| runtime.as_str().to_owned()),
         has_table: table_name(found, settings).err() != Some(settings.no_table()),
     });
     let signs: Vec<Signs> = signs.collect();
@@ -92,7 +99,7 @@ pub(crate) async fn deployment(
     for ((name, found), own) in names.iter().zip(readable()).zip(&signs) {
         let name = local_name(name);
         let versions = by_version(name, known);
-        for &version in versions.keys().filter(|one| **one != name) {
+        for &version in versions.keys().filter(|version| **version != name) {
             if let Err(why) = readers::same_language(clients, found, version).await {
                 deployment.unread.push((version.to_owned(), why));
             }
@@ -250,13 +257,13 @@ fn invoked_name(function: &Configuration, name: &str) -> String {
 
 fn variable<'a>(found: &'a Configuration, name: &str) -> Read<Option<&'a str>> {
     let environment = found.environment();
-    if let Some(error) = environment.and_then(|one| one.error()) {
+    if let Some(error) = environment.and_then(|environment| environment.error()) {
         let code = error.error_code().unwrap_or_default();
         return Err(Unread(format!(
             "Lambda does not show its variables: {code}"
         )));
     }
-    let value = environment.and_then(|one| one.variables()?.get(name));
+    let value = environment.and_then(|environment| environment.variables()?.get(name));
     Ok(value
         .map(String::as_str)
         .filter(|value| !value.trim().is_empty()))
@@ -277,8 +284,9 @@ async fn function(
     absent: &mut Vec<String>,
 ) -> Function {
     let largest_batch = mappings.as_ref().map_err(Clone::clone).and_then(|all| {
-        all.iter()
-            .try_fold(1, |most, (one, _)| Ok(one.batch_size.clone()?.max(most)))
+        all.iter().try_fold(1, |max, (mapping, _)| {
+            Ok(mapping.batch_size.clone()?.max(max))
+        })
     });
     let records = match table_name(found, settings) {
         Ok(name) => table::read(clients, name, largest_batch, absent).await,
@@ -351,7 +359,8 @@ async fn mappings(
     settings: &Settings,
     absent: &mut Vec<String>,
 ) -> Vec<(Mapping, String)> {
-    let (table, role) = (&table_name(function, settings), function.role());
+    let table = &table_name(function, settings);
+    let role = function.role();
     let mut mappings = Vec::new();
     for found in listed {
         let arn = found.event_source_arn().unwrap_or_default();
@@ -377,7 +386,7 @@ async fn mappings(
 fn missing_name(function: &Configuration, queue: &str) -> Read<Option<String>> {
     let named = variable(function, Mapping::NAMED_QUEUES)?.unwrap_or_default();
     let named = named.split(',').map(str::trim);
-    let mut arns: Vec<&str> = named.filter(|one| one.starts_with("arn:")).collect();
+    let mut arns: Vec<&str> = named.filter(|name| name.starts_with("arn:")).collect();
     if arns.contains(&queue) {
         return Ok(None);
     }
@@ -429,7 +438,9 @@ fn mapping(
     let reports_failures = Ok(readers::reports_failures(&found));
     let scaling = found.scaling_config;
     let pollers = found.provisioned_poller_config;
-    let destination = found.destination_config.and_then(|one| one.on_failure);
+    let destination = found
+        .destination_config
+        .and_then(|config| config.on_failure);
     let kafka = found.self_managed_kafka_event_source_config;
     let mode = kafka.and_then(|kafka| kafka.consumption_mode);
     let default_batch = Mapping::default_batch(matches!(source, Source::Queue(_)));
@@ -444,15 +455,21 @@ fn mapping(
         missing_name: Ok(None),
         batch_size: Ok(whole(found.batch_size).unwrap_or(default_batch)),
         window: Ok(whole(found.maximum_batching_window_in_seconds)),
-        maximum_concurrency: Ok(whole(scaling.and_then(|one| one.maximum_concurrency))),
-        pollers: Ok(pollers
-            .and_then(|one| Pollers::new(whole(one.minimum_pollers), whole(one.maximum_pollers)))),
+        maximum_concurrency: Ok(whole(
+            scaling.and_then(|scaling| scaling.maximum_concurrency),
+        )),
+        pollers: Ok(pollers.and_then(|pollers| {
+            Pollers::new(
+                whole(pollers.minimum_pollers),
+                whole(pollers.maximum_pollers),
+            )
+        })),
         stream: StreamSettings {
             retries: Ok(whole(found.maximum_retry_attempts)),
             maximum_age: Ok(whole(found.maximum_record_age_in_seconds)),
-            has_destination: Ok(
-                destination.is_some_and(|one| one.destination.is_some_and(|arn| !arn.is_empty()))
-            ),
+            has_destination: Ok(destination.is_some_and(|on_failure| {
+                on_failure.destination.is_some_and(|arn| !arn.is_empty())
+            })),
             bisects: Ok(found.bisect_batch_on_function_error.unwrap_or(false)),
             has_tumbling_window: Ok(found
                 .tumbling_window_in_seconds

@@ -18,7 +18,7 @@ use crate::failure::cannot;
 use crate::records::time_to_live;
 
 /// A sweep within this time shows that a schedule starts the relay.
-const RECENT_SWEEP: Duration = Duration::from_secs(5 * 60);
+const RECENT_SWEEP: Duration = Duration::from_mins(5);
 
 /// Adds the outbox of a function to the deployment, if it has one.
 pub(super) async fn read(
@@ -39,7 +39,7 @@ pub(super) async fn read(
     if deployment
         .outboxes
         .iter()
-        .any(|one| one.name == name && one.queues == queues)
+        .any(|outbox| outbox.name == name && outbox.queues == queues)
     {
         return;
     }
@@ -58,19 +58,19 @@ pub(super) async fn read(
                 .push((format!("the outbox of {sender}"), why));
         }
     }
-    let relays_it = async |one: &Read<Configuration>| {
-        let one = one.as_ref().map_err(Clone::clone)?;
-        if is_foreign(one)
-            || variable(one, settings.outbox_variable())?
+    let relays_it = async |candidate: &Read<Configuration>| {
+        let candidate = candidate.as_ref().map_err(Clone::clone)?;
+        if is_foreign(candidate)
+            || variable(candidate, settings.outbox_variable())?
                 .is_none_or(|own| !is_same_table(own, name))
         {
             return Ok(false);
         }
-        is_relay(clients, one, function, &table, settings).await
+        is_relay(clients, candidate, function, &table, settings).await
     };
     let mut relays = Vec::new();
-    for one in functions {
-        relays.push(relays_it(one).await);
+    for candidate in functions {
+        relays.push(relays_it(candidate).await);
     }
     let has_relay = any(relays);
     let sweep_note = sweep_note(clients, name).await;
@@ -79,7 +79,11 @@ pub(super) async fn read(
     } else {
         Ok(false)
     };
-    let elsewhere = if scope.tables.iter().any(|one| is_same_table(one, name)) {
+    let elsewhere = if scope
+        .tables
+        .iter()
+        .any(|listed| is_same_table(listed, name))
+    {
         Ok(false)
     } else {
         Err(Unread(
@@ -172,7 +176,7 @@ async fn has_signs(
     let stream = table.as_ref().map_err(Clone::clone)?.stream_specification();
     let [needed, unneeded] = Outbox::SIGNS;
     // The role alone can't tell, because SAM's `DynamoDBWritePolicy` allows the same actions.
-    let may_be_ours = !stream.is_some_and(|one| one.stream_enabled)
+    let may_be_ours = !stream.is_some_and(|stream| stream.stream_enabled)
         && !queues(function).is_empty()
         && may(clients, function, needed, table).await?;
     if may_be_ours && may(clients, function, unneeded, table).await? {
@@ -205,15 +209,13 @@ async fn is_relay(
     let own = function.function_arn().and_then(region);
     let mut reached = Vec::new();
     for (start, queue) in queues(sender) {
-        let (region, account) = (
-            region(start).or(own).unwrap_or_default(),
-            start.rsplit('/').next().unwrap_or_default(),
-        );
+        let region = region(start).or(own).unwrap_or_default();
+        let account = start.rsplit('/').next().unwrap_or_default();
         let arn = format!("arn:{partition}:sqs:{region}:{account}:{queue}");
         reached.push((queue, allows(clients, role, Outbox::SEND, &arn).await));
     }
     all([
-        concurrency.map(|most| most != Some(0)),
+        concurrency.map(|limit| limit != Some(0)),
         Outbox::only_relays(name, all([keeps_records, may_put])),
         Outbox::is_called_relay(name, values(function)),
         Outbox::reaches(name, &reached),
@@ -221,7 +223,9 @@ async fn is_relay(
 }
 
 fn values(function: &Configuration) -> impl Iterator<Item = &str> {
-    let variables = function.environment().and_then(|one| one.variables());
+    let variables = function
+        .environment()
+        .and_then(|environment| environment.variables());
     variables
         .into_iter()
         .flatten()

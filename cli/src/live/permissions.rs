@@ -75,7 +75,9 @@ async fn denied(
         .iam
         .simulate_principal_policy()
         .policy_source_arn(role)
-        .set_action_names(Some(actions.iter().map(|&one| one.to_owned()).collect()))
+        .set_action_names(Some(
+            actions.iter().map(|&action| action.to_owned()).collect(),
+        ))
         .resource_arns(arn)
         .set_context_entries(Some(context(role, arn)))
         .into_paginator()
@@ -96,7 +98,7 @@ async fn denied(
     }
     Ok(results
         .into_iter()
-        .filter_map(|one| lack(one, arn, name).transpose())
+        .filter_map(|result| lack(result, arn, name).transpose())
         .collect())
 }
 
@@ -119,44 +121,44 @@ fn context(role: &str, resource: &str) -> Vec<ContextEntry> {
     entries.collect()
 }
 
-fn lack(one: EvaluationResult, arn: &str, name: &str) -> Read<Option<Lack>> {
-    let is_allowed = one.eval_decision == PolicyEvaluationDecisionType::Allowed;
-    let of_resources = one
+fn lack(result: EvaluationResult, arn: &str, name: &str) -> Read<Option<Lack>> {
+    let is_allowed = result.eval_decision == PolicyEvaluationDecisionType::Allowed;
+    let missing_for_resources = result
         .resource_specific_results()
         .iter()
-        .flat_map(|one| one.missing_context_values());
+        .flat_map(|resource| resource.missing_context_values());
     // The SDK and Lambda always use TLS, so a `Deny` for requests without TLS does not matter.
-    if let Some(key) = of_resources
-        .chain(one.missing_context_values())
+    if let Some(key) = missing_for_resources
+        .chain(result.missing_context_values())
         .find(|key| !is_allowed || *key != "aws:SecureTransport")
     {
         return Err(Unread(format!(
             "the simulation answers {} for {} on {name}, but lacks {key} for a Condition",
-            one.eval_decision, one.eval_action_name
+            result.eval_decision, result.eval_action_name
         )));
     }
     if is_allowed {
         return Ok(None);
     }
-    let is_explicit = one.eval_decision == PolicyEvaluationDecisionType::ExplicitDeny;
-    let is_outside_boundary = one
+    let is_explicit = result.eval_decision == PolicyEvaluationDecisionType::ExplicitDeny;
+    let is_outside_boundary = result
         .permissions_boundary_decision_detail()
         .is_some_and(|boundary| !boundary.allowed_by_permissions_boundary);
-    let is_denied_by_organization = one
+    let is_denied_by_organization = result
         .organizations_decision_detail()
         .is_some_and(|policy| !policy.allowed_by_organizations);
-    let has_own_deny = is_explicit && !one.matched_statements().is_empty();
+    let has_own_deny = is_explicit && !result.matched_statements().is_empty();
     // The simulator does not list the values that an organization's policy lacks, so its denial may
     // be wrong.
     if is_denied_by_organization && !has_own_deny && !is_outside_boundary {
         return Err(Unread(format!(
             "in the simulation, your organization's policy denies {} on {name}. That policy may need values which \
              only a real request has, so look for AccessDenied in the function's log",
-            one.eval_action_name
+            result.eval_action_name
         )));
     }
     Ok(Some(Lack {
-        action: one.eval_action_name,
+        action: result.eval_action_name,
         name: name.to_owned(),
         arn: Some(arn.to_owned()),
         is_denied: is_explicit || is_outside_boundary,

@@ -18,7 +18,7 @@ pub(super) fn is_enabled(mapping: &Listed) -> bool {
 
 pub(super) fn reports_failures(mapping: &Listed) -> bool {
     let mut types = mapping.function_response_types().iter();
-    types.any(|one| one.as_str() == "ReportBatchItemFailures")
+    types.any(|kind| kind.as_str() == "ReportBatchItemFailures")
 }
 
 pub(super) fn patterns(mapping: &Listed) -> Read<BTreeSet<&str>> {
@@ -26,7 +26,7 @@ pub(super) fn patterns(mapping: &Listed) -> Read<BTreeSet<&str>> {
         Some(criteria) => Ok(criteria
             .filters()
             .iter()
-            .filter_map(|one| one.pattern())
+            .filter_map(|filter| filter.pattern())
             .collect()),
         None if mapping.kms_key_arn().is_none_or(str::is_empty) => Ok(BTreeSet::new()),
         None => Err(Unread("Lambda does not list encrypted filters".to_owned())),
@@ -115,7 +115,7 @@ pub(super) async fn keep_dead_letters(
 ) -> Read<()> {
     for reader in all
         .iter()
-        .filter(|one| one.event_source_arn() == Some(queue) && is_enabled(one))
+        .filter(|mapping| mapping.event_source_arn() == Some(queue) && is_enabled(mapping))
     {
         let name = local_name(reader.function_arn().unwrap_or_default());
         let found = invoked(clients, name).await?;
@@ -150,7 +150,7 @@ fn others<'a>(mapping: &Listed, all: &'a [Listed]) -> impl Iterator<Item = &'a L
 pub(super) fn is_foreign(function: &Configuration) -> bool {
     function
         .runtime()
-        .is_some_and(|one| Signs::is_other_language(one.as_str()))
+        .is_some_and(|runtime| Signs::is_other_language(runtime.as_str()))
 }
 
 /// Checks that `$LATEST` and the published version that a mapping invokes are either both Rust or

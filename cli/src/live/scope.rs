@@ -15,7 +15,7 @@ pub(crate) struct Scope {
 }
 
 /// Returns the resources of a stack and of the stacks within it.
-pub(crate) async fn scope_of(clients: &Clients, stack: &str) -> Result<Scope, Failure> {
+pub(crate) async fn read_scope(clients: &Clients, stack: &str) -> Result<Scope, Failure> {
     let mut scope = Scope::default();
     let mut stacks = vec![stack.to_owned()];
     while let Some(stack) = stacks.pop() {

@@ -56,11 +56,14 @@ fn table(
     let mode = found
         .billing_mode_summary
         .and_then(|mode| mode.billing_mode);
-    let units = found
-        .provisioned_throughput
-        .and_then(|capacity| capacity.write_capacity_units)
-        .and_then(|units| u64::try_from(units).ok())
-        .filter(|_| mode != Some(BillingMode::PayPerRequest));
+    let units = if mode == Some(BillingMode::PayPerRequest) {
+        None
+    } else {
+        found
+            .provisioned_throughput
+            .and_then(|capacity| capacity.write_capacity_units)
+            .and_then(|units| u64::try_from(units).ok())
+    };
     Table {
         name: name.to_owned(),
         key: Ok(key),
@@ -83,8 +86,8 @@ pub(super) fn key(table: &TableDescription) -> Vec<(String, String)> {
         let definition = table
             .attribute_definitions()
             .iter()
-            .find(|one| one.attribute_name == name);
-        let kind = definition.map_or("", |one| one.attribute_type.as_str());
+            .find(|definition| definition.attribute_name == name);
+        let kind = definition.map_or("", |definition| definition.attribute_type.as_str());
         (name.to_owned(), kind.to_owned())
     });
     parts.collect()
