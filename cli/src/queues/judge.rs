@@ -331,7 +331,7 @@ impl Judge {
         preview.repeats_work |= has_work && is_about_to_end(&run);
         let is_held = matches!(preview.forecast, Forecast::Run)
             && !self.uses_identity
-            && State::of(&run, Moment::at(SystemTime::now())) == State::InProgress;
+            && State::from_record(&run, Moment::at(SystemTime::now())) == State::InProgress;
         Ok((has_work.then_some(run), is_held.then_some(Doubt::HeldRun)))
     }
 

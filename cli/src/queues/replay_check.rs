@@ -393,7 +393,7 @@ fn reason(preview: &Preview, loses_key: bool) -> Option<String> {
 
 /// Describes the state of a record and the steps that it holds.
 fn work(record: &Record) -> String {
-    let state = State::of(record, Moment::at(SystemTime::now()));
+    let state = State::from_record(record, Moment::at(SystemTime::now()));
     let steps = steps(record);
     if steps.is_empty() {
         return format!("its record is {state}");

@@ -88,7 +88,7 @@ impl SeenWork {
             let run = id.run().map(|id| (id, run));
             for (id, record) in [(id, &preview.record)].into_iter().chain(run) {
                 let record = record.as_ref().filter(|record| has_work(record));
-                let own = record.map(EndNote::of);
+                let own = record.map(EndNote::from_record);
                 let is_completed = record.is_some_and(|record| record.status == Status::Completed);
                 let needs_note = own.as_ref().is_some_and(needs_storing);
                 let earlier = if (may_run && !is_completed) || needs_note {

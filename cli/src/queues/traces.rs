@@ -24,14 +24,17 @@ pub(super) async fn state_under(
     let store = store(client.clone(), table);
     let run = id.run();
     if let RecordView::Record(record) = read_any(&store, id).await? {
-        return Ok(Some(State::of(&record, Moment::at(SystemTime::now()))));
+        return Ok(Some(State::from_record(
+            &record,
+            Moment::at(SystemTime::now()),
+        )));
     }
     if let Some(run) = &run
         && let RecordView::Record(run) = read_any(&store, run).await?
         && has_work(&run)
         && is_about_to_end(&run)
     {
-        return Ok(Some(EndNote::of(&run).state()));
+        return Ok(Some(EndNote::from_record(&run).state()));
     }
     for id in [id].into_iter().chain(&run) {
         match EndNote::read(client, table, id).await {

@@ -68,7 +68,7 @@ pub(super) fn join<'a>(
         entries.push(Entry {
             id,
             record,
-            state: State::of(record, now),
+            state: State::from_record(record, now),
             is_unfinished,
             step,
             written: age(id, record, options, now).map(|age| age.written),

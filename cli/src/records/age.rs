@@ -11,11 +11,11 @@ use crate::args::Records;
 use crate::record_id::RecordId;
 
 /// The library's retention for parked keys and their redrives (P1).
-const OF_PARKING: Retention = Retention::LONGEST;
+const PARKING_RETENTION: Retention = Retention::LONGEST;
 /// The time by which the function's clock may differ from this machine's.
 pub(super) const SKEW_SECONDS: u64 = 60;
 /// The longest timeout of a function, which is that on Managed Instances.
-const LONGEST_LEASE_SECONDS: u64 = 90 * 60;
+const MAX_LEASE_SECONDS: u64 = 90 * 60;
 
 /// The time since a record was claimed or completed.
 pub(crate) struct Age {
@@ -24,8 +24,7 @@ pub(crate) struct Age {
     pub(super) time: Duration,
     /// The retention that was assumed to compute the age.
     pub(super) retention: Duration,
-    /// Whether `retention` is that of parked records instead of the function's.
-    pub(super) is_of_parking: bool,
+    pub(super) has_parking_retention: bool,
 }
 
 impl Age {
@@ -33,7 +32,7 @@ impl Age {
     ///
     /// `names_claim` says whether the record has a claim token or an origin. A record with neither
     /// was written by Powertools, whose default retention is different.
-    pub(super) fn of(
+    pub(super) fn estimate(
         id: &RecordId,
         expiration: Option<u64>,
         names_claim: bool,
@@ -52,20 +51,20 @@ impl Age {
         // do: the record of its redrive has none, and a parked record of an earlier version has
         // the function's retention.
         let left = expiration?.saturating_sub(now + SKEW_SECONDS);
-        let is_of_parking = left > retention.as_secs().max(OF_PARKING.as_secs() / 2);
-        let retention = if is_of_parking { OF_PARKING } else { retention };
+        let has_parking_retention = left > retention.as_secs().max(PARKING_RETENTION.as_secs() / 2);
+        let retention = if has_parking_retention {
+            PARKING_RETENTION
+        } else {
+            retention
+        };
         let written = expiration?.checked_sub(retention.as_secs())?;
         // With steps, the retention of an unfinished record begins at the end of its lease.
-        let ahead = if is_completed {
-            0
-        } else {
-            LONGEST_LEASE_SECONDS
-        };
+        let ahead = if is_completed { 0 } else { MAX_LEASE_SECONDS };
         (written <= now + SKEW_SECONDS + ahead).then(|| Self {
             written,
             time: Duration::from_secs(now.saturating_sub(written)),
             retention: Duration::from_secs(retention.as_secs()),
-            is_of_parking,
+            has_parking_retention,
         })
     }
 }
@@ -74,7 +73,7 @@ impl Age {
 pub(crate) fn age(id: &RecordId, record: &Record, records: &Records, now: Moment) -> Option<Age> {
     let names_claim = record.token.is_some() || record.origin.is_some();
     let is_completed = record.status == Status::Completed;
-    Age::of(
+    Age::estimate(
         id,
         record.expiration,
         names_claim,

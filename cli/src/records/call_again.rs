@@ -35,7 +35,9 @@ pub(crate) async fn call_again(arguments: Resolve) -> Result<Exit, Failure> {
     let client = Clients::connect_for([table]).await?.dynamodb;
     let store = store(client.clone(), table);
     let ids = record_ids(&client, &records, &arguments.keys).await?;
-    let (mut changes, mut exit, mut seen) = (Vec::new(), Exit::Clean, BTreeSet::new());
+    let mut changes = Vec::new();
+    let mut exit = Exit::Clean;
+    let mut seen = BTreeSet::new();
     let wanted = ids.iter().zip(&arguments.keys);
     for (id, key) in wanted.filter(|(id, _)| seen.insert(*id)) {
         let record = read(&store, id).await?;
@@ -57,8 +59,8 @@ pub(crate) async fn call_again(arguments: Resolve) -> Result<Exit, Failure> {
         let change = change.ok();
         for (run_id, run) in runs.iter().filter(|(run_id, _)| !ids.contains(run_id)) {
             let mut names = run.steps_without_result();
-            names.retain(|name| !change.iter().any(|one| one.covers(run_id, name)));
-            if State::of(run, now) == State::GivenUp && !names.is_empty() {
+            names.retain(|name| !change.iter().any(|change| change.covers(run_id, name)));
+            if State::from_record(run, now) == State::GivenUp && !names.is_empty() {
                 print_line(&format!(
                     "{id}: its `run` has the steps {names:?} without a result. To let them call again, pass its id without --consumer: {run_id}"
                 ))?;
@@ -82,12 +84,17 @@ pub(crate) async fn call_again(arguments: Resolve) -> Result<Exit, Failure> {
     }
     // A reprocessing that the user has named, too, is changed by the write of its parked record. A
     // second write from the same read would fail its condition.
-    let with_parked = changes.iter().filter_map(|one| one.reprocessing.as_ref());
+    let with_parked = changes
+        .iter()
+        .filter_map(|change| change.reprocessing.as_ref());
     let with_parked = BTreeSet::from_iter(with_parked.map(Reprocessing::id));
     let mut changed = 0;
-    for change in changes.iter().filter(|one| !with_parked.contains(&one.id)) {
+    for change in changes
+        .iter()
+        .filter(|change| !with_parked.contains(&change.id))
+    {
         let own = (change.reprocessing.as_ref())
-            .and_then(|run| changes.iter().find(|one| one.id == *run.id()));
+            .and_then(|run| changes.iter().find(|other| other.id == *run.id()));
         let stored = change.store(&client, table, own).await;
         let is_stored = stored.map_err(after_changes(changed))?;
         let both = Vec::from_iter([change].into_iter().chain(own));
@@ -113,10 +120,10 @@ impl Change {
         runs: &[(RecordId, Record)],
         now: Moment,
     ) -> Result<Self, String> {
-        if let Some(why) = obstacle(State::of(&record, now)) {
+        if let Some(why) = obstacle(State::from_record(&record, now)) {
             return Err(why);
         }
-        let reprocessing = Reprocessing::of(id, &record, runs, now)?;
+        let reprocessing = Reprocessing::find(id, &record, runs, now)?;
         let mut names = record.steps_without_result();
         names.retain(|name| reprocessing.iter().all(|run| run.saved(name).is_none()));
         if names.is_empty() {
@@ -139,8 +146,8 @@ impl Change {
     fn show(&self, now: Moment) -> Result<(), Failure> {
         for step in Step::all(&self.record).filter(|step| self.names.contains(&step.name)) {
             print_line(&format!("{}: the step {}", self.id, step.name))?;
-            for (what, value) in step.details(&self.id, now) {
-                print_line(&format!("  {what:<15} {value}"))?;
+            for (caption, value) in step.details(&self.id, now) {
+                print_line(&format!("  {caption:<15} {value}"))?;
             }
         }
         Ok(())
@@ -154,7 +161,9 @@ impl Change {
         table: &str,
         own: Option<&Self>,
     ) -> Result<bool, Failure> {
-        let (id, record, steps) = (&self.id, &self.record, with_new_windows(&self.record));
+        let id = &self.id;
+        let record = &self.record;
+        let steps = with_new_windows(&self.record);
         match &self.reprocessing {
             Some(run) => {
                 let own_steps = own.map(|own| with_new_windows(&own.record));

@@ -60,7 +60,7 @@ pub(crate) async fn create(name: &str, is_dry_run: bool) -> Result<Exit, Failure
     let table = wait(&client, name).await?;
     let has_ttl = !is_new && check_existing(&client, name, &table).await?;
 
-    let but = |what: &str| format!("set {what} of the table {name} ({AGAIN})");
+    let but = |setting: &str| format!("set {setting} of the table {name} ({AGAIN})");
     let ttl = TimeToLiveSpecification::builder()
         .attribute_name(EXPIRATION)
         .enabled(true)
@@ -111,8 +111,8 @@ async fn check_existing(
              `doctor`: in a new table, every message is new. Otherwise choose another name"
         )))
     };
-    let is_id = |one: &AttributeDefinition| {
-        one.attribute_name == ID && one.attribute_type == ScalarAttributeType::S
+    let is_id = |attribute: &AttributeDefinition| {
+        attribute.attribute_name == ID && attribute.attribute_type == ScalarAttributeType::S
     };
     let has_key = matches!(table.key_schema(), [key] if key.attribute_name == ID);
     if !has_key || !table.attribute_definitions().iter().any(is_id) {
@@ -139,7 +139,7 @@ async fn check_existing(
     if !has_ttl
         && table
             .stream_specification()
-            .is_some_and(|one| one.stream_enabled)
+            .is_some_and(|stream| stream.stream_enabled)
     {
         return unfit("it has a stream");
     }
@@ -160,7 +160,7 @@ async fn check_existing(
         )))?;
         let text = |name| {
             item.get(name)
-                .and_then(|one| one.as_s().ok())
+                .and_then(|value| value.as_s().ok())
                 .map_or("", String::as_str)
         };
         if (is_user_item(&item) || !is_record(&RecordId::parse(text(ID)), text(STATUS), false))
@@ -203,8 +203,8 @@ async fn wait(client: &Client, name: &str) -> Result<TableDescription, Failure> 
             // A new table is not known everywhere at once.
             Err(error) if is_missing(&error) => {}
             Err(error) => {
-                let what = format!("read the table {name} ({AGAIN})");
-                return Err(cannot(what)(error));
+                let action = format!("read the table {name} ({AGAIN})");
+                return Err(cannot(action)(error));
             }
         }
         tokio::time::sleep(Duration::from_secs(1)).await;

@@ -18,19 +18,19 @@ pub(super) async fn delete(
     records: &[(&RecordId, &Record)],
 ) -> Result<bool, Failure> {
     let ids = Vec::from_iter(records.iter().map(|(id, _)| id.as_str())).join(" and ");
-    let what = format!("delete the record {ids}");
+    let action = format!("delete the record {ids}");
     let deletes = records
         .iter()
         .map(|(id, record)| if_unchanged(table, id, record));
     let end = match <[Delete; 1]>::try_from(deletes.collect::<Result<Vec<_>, _>>()?) {
-        Ok([one]) => {
+        Ok([only]) => {
             let request = client
                 .delete_item()
-                .table_name(one.table_name)
-                .set_key(Some(one.key))
-                .set_condition_expression(one.condition_expression)
-                .set_expression_attribute_names(one.expression_attribute_names)
-                .set_expression_attribute_values(one.expression_attribute_values);
+                .table_name(only.table_name)
+                .set_key(Some(only.key))
+                .set_condition_expression(only.condition_expression)
+                .set_expression_attribute_names(only.expression_attribute_names)
+                .set_expression_attribute_values(only.expression_attribute_values);
             match request.send().await {
                 Err(error)
                     if error
@@ -39,13 +39,13 @@ pub(super) async fn delete(
                 {
                     return Ok(false);
                 }
-                end => end.map(drop).map_err(cannot(what)),
+                end => end.map(drop).map_err(cannot(action)),
             }
         }
         Err(all) => {
             let actions = all
                 .into_iter()
-                .map(|one| TransactWriteItem::builder().delete(one).build());
+                .map(|delete| TransactWriteItem::builder().delete(delete).build());
             let request = client
                 .transact_write_items()
                 .set_transact_items(Some(actions.collect()));
@@ -53,7 +53,7 @@ pub(super) async fn delete(
                 Err(error) if error.as_service_error().is_some_and(has_met_a_change) => {
                     return Ok(false);
                 }
-                end => end.map(drop).map_err(cannot(what)),
+                end => end.map(drop).map_err(cannot(action)),
             }
         }
     };
@@ -74,7 +74,10 @@ pub(super) fn has_met_a_change(error: &TransactWriteItemsError) -> bool {
     let TransactWriteItemsError::TransactionCanceledException(canceled) = error else {
         return false;
     };
-    let mut codes = canceled.cancellation_reasons().iter().map(|one| one.code());
+    let mut codes = canceled
+        .cancellation_reasons()
+        .iter()
+        .map(|reason| reason.code());
     codes.any(|code| code == Some("ConditionalCheckFailed"))
 }
 

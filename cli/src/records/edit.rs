@@ -68,7 +68,7 @@ pub(super) fn update_steps(
     };
     let condition = unchanged
         .condition_expression
-        .map(|of_attempts| of_attempts + same_steps);
+        .map(|no_attempt| no_attempt + same_steps);
     // An attempt whose lease has ended may only be stalled. With its token in the record, it could
     // still commit what it has decided by the old steps. The token of a parked record stays,
     // because it tells an attempt that has lost its reply that the commit was its own.

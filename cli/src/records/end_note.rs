@@ -5,7 +5,7 @@
 //! it.
 
 use std::fmt;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue::{Bool, N, S};
@@ -18,7 +18,7 @@ use crate::record_id::RecordId;
 
 /// How long a note is kept. A moved message can spend 14 days in its queue and 14 more as a dead
 /// letter, and one day is added as a margin.
-const KEPT_SECONDS: u64 = 29 * 24 * 60 * 60;
+const KEPT_SECONDS: u64 = Duration::from_hours(29 * 24).as_secs();
 
 const END: &str = "record_end";
 const WORK: &str = "work";
@@ -80,7 +80,7 @@ pub(crate) struct EndNote {
 }
 
 impl EndNote {
-    pub(crate) fn of(record: &Record) -> Self {
+    pub(crate) fn from_record(record: &Record) -> Self {
         let work = match record.status {
             _ if record.is_parked() => Work::Parked,
             Status::Completed => Work::Completed,
@@ -164,8 +164,8 @@ impl EndNote {
             .item(GENERATION, S(self.generation))
             .item(HAD_ENDED, Bool(self.had_ended))
             .item(EXPIRATION, N(expiration.to_string()));
-        let what = format!("note a record in {table} by dynamodb:PutItem");
-        request.send().await.map(drop).map_err(cannot(what))
+        let action = format!("note a record in {table} by dynamodb:PutItem");
+        request.send().await.map(drop).map_err(cannot(action))
     }
 
     /// Deletes the note of this record, if it has one. A note about an earlier record with the same
@@ -184,8 +184,8 @@ impl EndNote {
         }
         let request = client.delete_item().table_name(table);
         let deleted = request.key(ID, S(id(record_id))).send().await;
-        let what = format!("delete the note that a redrive has left of {record_id}");
-        deleted.map(|_| None).map_err(cannot(what))
+        let action = format!("delete the note that a redrive has left of {record_id}");
+        deleted.map(|_| None).map_err(cannot(action))
     }
 }
 
@@ -194,7 +194,7 @@ fn generation(record: &Record) -> &str {
         Status::Completed => &record.token,
         _ => &record.origin,
     };
-    name.as_ref().map_or("none", |one| one.as_str())
+    name.as_ref().map_or("none", |token| token.as_str())
 }
 
 /// Returns the id of a record's note. No record id starts with `#`, so this id never equals that of

@@ -24,7 +24,8 @@ pub(crate) async fn forget_steps(arguments: Forget) -> Result<Exit, Failure> {
     let client = Clients::connect_for([table]).await?.dynamodb;
     let store = store(client.clone(), table);
     let names = arguments.step.join(", ");
-    let (mut changes, mut exit) = (Vec::new(), Exit::Clean);
+    let mut changes = Vec::new();
+    let mut exit = Exit::Clean;
     for id in record_ids(&client, &arguments.records, &arguments.keys).await? {
         let record = read(&store, &id)
             .await?
@@ -75,7 +76,7 @@ pub(crate) async fn forget_steps(arguments: Forget) -> Result<Exit, Failure> {
 fn without(record: &Record, names: &[String]) -> Result<Record, String> {
     let now = Moment::at(SystemTime::now());
     if !record.is_abandoned(now) {
-        let state = State::of(record, now);
+        let state = State::from_record(record, now);
         return Err(format!(
             "kept, because it is {state}; steps are removed only while a record waits for its next attempt"
         ));

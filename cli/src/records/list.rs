@@ -40,15 +40,18 @@ pub(crate) async fn list(arguments: List) -> Result<Exit, Failure> {
         .send();
     let mut header = (!arguments.json).then(|| line("STATUS", "AGE", "ENDS IN", "RECORD"));
     let progress = Progress::new("records read", None);
-    let (mut read, mut listed, mut foreign, mut ageless) = (0, 0, 0, 0);
+    let mut read = 0;
+    let mut listed = 0;
+    let mut foreign = 0;
+    let mut ageless = 0;
     let mut assumption = match arguments.records.retention() {
         None => Some(ASSUMED),
         Some(_) => arguments.records.inherits_retention().then_some(INHERITED),
     };
     while let Some(page) = pages.next().await {
         let page = page.map_err(|error| {
-            let what = format!("read {table} to its end, after {read} records");
-            cannot(what)(error)
+            let action = format!("read {table} to its end, after {read} records");
+            cannot(action)(error)
         })?;
         let mut lines = String::new();
         for item in page.items.unwrap_or_default() {
@@ -120,12 +123,13 @@ impl<'a> Row<'a> {
         let id = RecordId::parse(text(ID)?);
         let names_claim = text(TOKEN).or(text(ORIGIN)).is_some();
         let status = text(STATUS).filter(|status| is_record(&id, status, names_claim))?;
-        let (is_completed, now) = (status == "COMPLETED", Moment::at(SystemTime::now()));
-        let age = Age::of(&id, expiration, names_claim, is_completed, records, now);
+        let is_completed = status == "COMPLETED";
+        let now = Moment::at(SystemTime::now());
+        let age = Age::estimate(&id, expiration, names_claim, is_completed, records, now);
         let is_unmarked = is_completed && !item.contains_key(DATA) && !id.is_run();
         Some(Self {
             id,
-            may_be_parked: is_unmarked && age.as_ref().is_some_and(|age| age.is_of_parking),
+            may_be_parked: is_unmarked && age.as_ref().is_some_and(|age| age.has_parking_retention),
             status: match status {
                 "COMPLETED" if item.get(DATA).is_some_and(is_parked) => PARKED,
                 status => status,

@@ -104,8 +104,12 @@ async fn read_runs(
     id: &RecordId,
     record: Option<&Record>,
 ) -> Result<Vec<(RecordId, Record)>, Failure> {
-    let may_be_redriven = record.is_none_or(|one| one.status == Status::Completed);
-    let redrive = id.reprocessing().filter(|_| may_be_redriven);
+    let may_be_redriven = record.is_none_or(|record| record.status == Status::Completed);
+    let redrive = if may_be_redriven {
+        id.reprocessing()
+    } else {
+        None
+    };
     let mut found = Vec::new();
     for id in id.run().into_iter().chain(redrive) {
         found.extend(read(store, &id).await?.map(|record| (id, record)));
@@ -142,13 +146,15 @@ pub(crate) fn noted_runs(record: &Record) -> Vec<RecordId> {
 fn may_be_parked(id: &RecordId, record: &Record, records: &Records, now: Moment) -> bool {
     let is_unmarked = record.status == Status::Completed && record.data.is_none() && !id.is_run();
     record.is_parked()
-        || (is_unmarked && age(id, record, records, now).is_some_and(|age| age.is_of_parking))
+        || (is_unmarked
+            && age(id, record, records, now).is_some_and(|age| age.has_parking_retention))
 }
 
 /// Returns a hint if the argument looks like the wrong kind of name, such as a key where a record
 /// id is expected. A missing record then says nothing about the message that the user means.
 fn doubt(key: &str, records: &Records) -> Option<&'static str> {
-    let (typed, consumer) = (RecordId::parse(key), records.consumer.as_deref());
+    let typed = RecordId::parse(key);
+    let consumer = records.consumer.as_deref();
     let is_whole_id = typed
         .consumer()
         .is_some_and(|first| consumer.is_none_or(|name| name == first));
@@ -263,9 +269,9 @@ pub(crate) fn has_work(record: &Record) -> bool {
 /// result to reuse. The steps of a noted `run` are named by its id.
 pub(crate) fn steps(record: &Record) -> Vec<String> {
     let own = Step::all(record).filter(|step| !step.is_refused);
-    let of_runs = noted_runs(record).into_iter();
+    let runs = noted_runs(record).into_iter();
     own.map(|step| step.to_string())
-        .chain(of_runs.map(|id| format!("those of {id}")))
+        .chain(runs.map(|id| format!("those of {id}")))
         .collect()
 }
 

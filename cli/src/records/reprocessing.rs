@@ -45,7 +45,7 @@ pub(crate) async fn store_steps(
 impl Reprocessing {
     /// Looks among the `runs` of a record, and returns `None` unless that record is parked. The error
     /// says why its reprocessing may not use a change, and what to do instead.
-    pub(super) fn of(
+    pub(super) fn find(
         parked_id: &RecordId,
         parked: &Record,
         runs: &[(RecordId, Record)],
@@ -63,7 +63,7 @@ impl Reprocessing {
             .iter()
             .find(|(other, _)| *other == id)
             .map(|(_, run)| run.clone());
-        match record.as_ref().map(|run| State::of(run, now)) {
+        match record.as_ref().map(|run| State::from_record(run, now)) {
             None | Some(State::GivenUp | State::Expired) => Ok(Some(Self { id, record })),
             Some(State::InProgress) => Err(format!(
                 "its item is being reprocessed. Wait until `show` no longer says `in progress` for {id}, and try again"
@@ -124,7 +124,8 @@ impl Reprocessing {
         table: &str,
         steps: Option<StepResults>,
     ) -> Result<TransactWriteItem, Failure> {
-        let (id, write) = (&self.id, TransactWriteItem::builder());
+        let id = &self.id;
+        let write = TransactWriteItem::builder();
         let Some(record) = &self.record else {
             let is_absent = ConditionCheck::builder()
                 .table_name(table)

@@ -49,10 +49,10 @@ pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
         return refuse(&why_unlisted(key, name, &records, record.as_ref(), &runs));
     };
     let now = Moment::at(SystemTime::now());
-    if let Some(why) = obstacle(State::of(record, now)) {
+    if let Some(why) = obstacle(State::from_record(record, now)) {
         return refuse(&why);
     }
-    let reprocessing = match Reprocessing::of(&id, record, &runs, now) {
+    let reprocessing = match Reprocessing::find(&id, record, &runs, now) {
         Ok(reprocessing) => reprocessing,
         Err(why) => return refuse(&why),
     };

@@ -37,8 +37,8 @@ impl Scan {
         let mut records = BTreeMap::new();
         let mut foreign = 0_usize;
         while let Some(page) = pages.next().await {
-            let what = format!("read {table} to its end, after {} records", records.len());
-            for item in page.map_err(cannot(what))?.items() {
+            let action = format!("read {table} to its end, after {} records", records.len());
+            for item in page.map_err(cannot(action))?.items() {
                 match (item.get(ID), read_record(item)) {
                     (Some(AttributeValue::S(id)), RecordView::Record(record)) => {
                         records.insert(RecordId::parse(id), record);

@@ -189,14 +189,19 @@ fn json(id: &RecordId, found: &Found, now: Moment, records: &Records) -> Value {
             "result": step.saved.filter(|saved| !is_unreadable(saved)),
         })
     });
+    let result = if record.is_parked() {
+        None
+    } else {
+        record.data.as_ref()
+    };
     json!({
         "record_id": id.as_str(),
-        "state": State::of(record, now).as_str(),
+        "state": State::from_record(record, now).as_str(),
         "may_be_parked": may_be_parked(id, record, records, now),
         "age_seconds": age(id, record, records, now).map(|age| age.time.as_secs()),
         "expiration": record.expiration,
         "lease_until_ms": record.lease.map(|lease| lease.as_millis()),
-        "result": record.data.as_ref().filter(|_| !record.is_parked()),
+        "result": result,
         "steps": calls(record).map(|(name, _)| name).collect::<Vec<_>>(),
         "unsettled_steps": record.unsettled_steps(),
         "runs": Vec::from_iter(noted_runs(record).iter().map(RecordId::to_string)),
@@ -213,13 +218,14 @@ fn text(id: &RecordId, found: &Found, now: Moment, records: &Records) -> String 
             return text.0;
         }
         Found::Nothing(doubt) => {
-            let (table, meaning) = (&records.table, doubt.unwrap_or(absence(records)));
+            let table = &records.table;
+            let meaning = doubt.unwrap_or(absence(records));
             let line = format!("{id}: no record in {table}; {meaning}");
             let _ = writeln!(text, "{}", Topic::NoRecord.after(&line));
             return text.0;
         }
     };
-    let _ = writeln!(text, "{id}: {}", State::of(record, now));
+    let _ = writeln!(text, "{id}: {}", State::from_record(record, now));
     let mut row = |name: &str, value: &str| {
         let _ = writeln!(text, "  {name:<10} {value}");
     };
@@ -243,14 +249,14 @@ fn text(id: &RecordId, found: &Found, now: Moment, records: &Records) -> String 
         );
         row("ends in", &until(expiration));
         if expiration < now.seconds {
-            let what = if id.is_run() {
+            let subject = if id.is_run() {
                 "a call of `run`"
             } else {
                 "a message"
             };
             row(
                 "note",
-                &format!("the record no longer counts: {what} with this key would run again"),
+                &format!("the record no longer counts: {subject} with this key would run again"),
             );
         }
     }

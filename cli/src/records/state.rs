@@ -19,7 +19,7 @@ pub(crate) enum State {
 }
 
 impl State {
-    pub(crate) fn of(record: &Record, now: Moment) -> Self {
+    pub(crate) fn from_record(record: &Record, now: Moment) -> Self {
         let is_expired = record.expiration.is_some_and(|end| end < now.seconds);
         match record.status {
             Status::Completed if is_expired && !record.is_parked() => Self::DoneAndExpired,

@@ -75,7 +75,11 @@ pub(crate) async fn has_expired_run(
 ) -> Result<bool, Failure> {
     Ok(match record {
         Some(run) => {
-            has_work(run) && matches!(State::of(run, now), State::Expired | State::DoneAndExpired)
+            has_work(run)
+                && matches!(
+                    State::from_record(run, now),
+                    State::Expired | State::DoneAndExpired
+                )
         }
         // DynamoDB may have deleted the record since a redrive has seen it.
         None => EndNote::read(client, table, id).await?.is_some(),

@@ -62,7 +62,8 @@ async fn show_plan<'a>(
     wanted.retain(|(id, _)| plan.named.insert(id.clone()));
     wanted.sort_by_key(|(id, _)| id.is_run());
 
-    let (mut exit, mut has_unknown) = (Exit::Clean, false);
+    let mut exit = Exit::Clean;
+    let mut has_unknown = false;
     for (id, key) in wanted {
         let record = read(&store, &id).await?;
         let runs = read_runs(&store, &id, record.as_ref()).await?;
@@ -70,7 +71,8 @@ async fn show_plan<'a>(
         report::unnamed_runs(&plan, &runs)?;
         let Some(record) = record else {
             show_absence(client, records, &id, key, &runs).await?;
-            (exit, has_unknown) = (Exit::Wrong, true);
+            exit = Exit::Wrong;
+            has_unknown = true;
             continue;
         };
         if is_foreign(client, &records.table, &id, &record).await? {
@@ -119,7 +121,7 @@ async fn show_absence(
         }
     }
     if lines.is_empty() {
-        let doubt = doubt(key, records).map_or_else(String::new, |why| format!("; {why}"));
+        let doubt = doubt(key, records).map_or_default(|why| format!("; {why}"));
         lines.push(Topic::NoRecord.after(&format!("{id}: no record{doubt}")));
     }
     lines.iter().try_for_each(|line| print_line(line))
@@ -130,15 +132,17 @@ async fn show_absence(
 async fn delete_all(client: &Client, plan: &Plan<'_>) -> Result<Exit, Failure> {
     let table = &plan.arguments.records.table;
     let store = store(client.clone(), table);
-    let (mut deleted, mut exit) = (0, Exit::Clean);
+    let mut deleted = 0;
+    let mut exit = Exit::Clean;
     let and_before = |why: Failure, deleted| {
         Failure::new(format!("{why}; {deleted} records were deleted before"))
     };
     // These records are deleted in one transaction with their message's record. Otherwise a
     // delivery could find only one of the two, and reuse its results.
     let all = plan.deletions.iter();
-    let with_others = BTreeSet::from_iter(all.clone().flat_map(|one| &one.runs).map(|(id, _)| id));
-    for found in all.filter(|one| !with_others.contains(&one.id)) {
+    let with_others =
+        BTreeSet::from_iter(all.clone().flat_map(|found| &found.runs).map(|(id, _)| id));
+    for found in all.filter(|found| !with_others.contains(&found.id)) {
         let Found { id, record, .. } = found;
         let message = read_related(&store, id.message()).await;
         let message = message.map_err(|error| and_before(error, deleted))?;
@@ -162,13 +166,15 @@ async fn delete_all(client: &Client, plan: &Plan<'_>) -> Result<Exit, Failure> {
                 .iter()
                 .all(Option::is_none)
         };
-        for &(id, record) in records.iter().filter(|_| is_gone) {
-            match EndNote::delete(client, table, (id, record)).await {
-                Ok(None) => {}
-                Ok(Some(earlier)) => {
-                    print_line(&format!("{id}: {}. {PAST_A_NOTE}", earlier.text()))?
+        if is_gone {
+            for &(id, record) in &records {
+                match EndNote::delete(client, table, (id, record)).await {
+                    Ok(None) => {}
+                    Ok(Some(earlier)) => {
+                        print_line(&format!("{id}: {}. {PAST_A_NOTE}", earlier.text()))?
+                    }
+                    Err(why) => tell(&format!("warning: {why}. {PAST_A_NOTE}")),
                 }
-                Err(why) => tell(&format!("warning: {why}. {PAST_A_NOTE}")),
             }
         }
         let id = Vec::from_iter(records.iter().map(|(id, _)| id.as_str())).join(" with ");

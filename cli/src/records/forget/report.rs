@@ -21,7 +21,7 @@ pub(super) fn kept(id: &str, why: &str, topic: Topic) -> Result<(), Failure> {
 /// Lists those of a message's `run`s that the user has not named.
 pub(super) fn unnamed_runs(plan: &Plan<'_>, runs: &[(RecordId, Record)]) -> Result<(), Failure> {
     for (id, run) in runs.iter().filter(|(id, _)| !plan.named.contains(id)) {
-        let state = State::of(run, plan.now);
+        let state = State::from_record(run, plan.now);
         let line = format!("{id}: {state}; kept, because it belongs to a call of `run`");
         print_line(&Topic::ForgetRun.after(&line))?;
     }
@@ -31,7 +31,7 @@ pub(super) fn unnamed_runs(plan: &Plan<'_>, runs: &[(RecordId, Record)]) -> Resu
 /// Shows a record, and what follows from its deletion.
 pub(super) fn deletion(plan: &Plan<'_>, found: &Found) -> Result<(), Failure> {
     let Found { id, record, .. } = found;
-    let of_runs = match plan.unnamed_work(found) {
+    let run_remark = match plan.unnamed_work(found) {
         None => "",
         Some((id, _)) if !found.is_own_run(id) => {
             ". To use the key for new work, also forget the kept redrive"
@@ -41,8 +41,8 @@ pub(super) fn deletion(plan: &Plan<'_>, found: &Found) -> Result<(), Failure> {
         }
         Some(_) => ". Until its record expires, the kept `run` answers with its old results",
     };
-    let state = State::of(record, plan.now);
-    print_line(&Topic::Forget.after(&format!("{id}: {state}{}{of_runs}", loss(record))))?;
+    let state = State::from_record(record, plan.now);
+    print_line(&Topic::Forget.after(&format!("{id}: {state}{}{run_remark}", loss(record))))?;
     if may_be_parked(id, record, &plan.arguments.records, plan.now) {
         print_line(ITEM_FIRST)?;
     }
@@ -63,7 +63,11 @@ pub(super) fn deletion(plan: &Plan<'_>, found: &Found) -> Result<(), Failure> {
 
 /// Says which writes have to be undone, if a completed record is to be deleted.
 pub(super) fn writes_to_undo(plan: &Plan<'_>) {
-    if !plan.deletions.iter().any(|one| is_completed(&one.record)) {
+    if !plan
+        .deletions
+        .iter()
+        .any(|found| is_completed(&found.record))
+    {
         return;
     }
     let mut text = UNDO_FIRST.to_owned();

@@ -53,7 +53,7 @@ impl Plan<'_> {
             && self.keeps(id)
             && (has_work(message) || self.named.contains(id))
         {
-            let state = State::of(message, self.now);
+            let state = State::from_record(message, self.now);
             let why = format!("the record of its message stays: {id} is {state}");
             return Some((why, Topic::ForgetRun));
         }
@@ -107,7 +107,7 @@ impl Plan<'_> {
     pub(super) fn kept_writes(&self) -> impl Iterator<Item = &RecordId> {
         self.deletions.iter().filter_map(|found| {
             let (id, run) = found.runs.iter().find(|(id, _)| found.is_own_run(id))?;
-            (self.keeps(id) && State::of(run, self.now) == State::Completed).then_some(id)
+            (self.keeps(id) && State::from_record(run, self.now) == State::Completed).then_some(id)
         })
     }
 
@@ -125,7 +125,7 @@ impl Plan<'_> {
             seconds: now.seconds.saturating_sub(SKEW_SECONDS),
             millis: now.millis.saturating_sub(SKEW_SECONDS * 1_000),
         };
-        !self.arguments.force && State::of(record, earliest) == State::InProgress
+        !self.arguments.force && State::from_record(record, earliest) == State::InProgress
     }
 }
 
@@ -143,7 +143,11 @@ fn work(found: &Found, records: &Records, now: Moment) -> Option<String> {
         "it is or may be parked".to_owned()
     } else if is_completed(&found.record) {
         "its work is completed".to_owned()
-    } else if found.message.iter().any(|(_, one)| is_completed(one)) {
+    } else if found
+        .message
+        .iter()
+        .any(|(_, message)| is_completed(message))
+    {
         "its message is completed or parked".to_owned()
     } else if !steps.is_empty() {
         format!("it has steps: {steps}")

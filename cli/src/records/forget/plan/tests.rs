@@ -90,7 +90,8 @@ fn topic(obstacle: Option<(String, Topic)>) -> Option<Topic> {
 
 #[test]
 fn a_lease_holds_each_record_of_its_key_until_no_clock_can_be_within_it() {
-    let (plain, forced) = (arguments(&[RUN]), arguments(&[RUN, "--force"]));
+    let plain = arguments(&[RUN]);
+    let forced = arguments(&[RUN, "--force"]);
     for (end, expected) in [
         (NOW + 1, Some(Topic::ForgetRunning)),
         (NOW - SKEW_SECONDS, Some(Topic::ForgetRunning)),
@@ -136,7 +137,8 @@ fn unfinished_keeps_each_record_whose_key_has_work() {
 
 #[test]
 fn a_run_stays_if_its_message_keeps_work_or_was_refused() {
-    let (only_run, both) = (arguments(&[RUN]), arguments(&[MESSAGE, RUN]));
+    let only_run = arguments(&[RUN]);
+    let both = arguments(&[MESSAGE, RUN]);
     for (arguments, deletions, message, expected) in [
         (&only_run, vec![], given_up(), None),
         (&only_run, vec![], with_a_step(), Some(Topic::ForgetRun)),
@@ -150,10 +152,8 @@ fn a_run_stays_if_its_message_keeps_work_or_was_refused() {
 
 #[test]
 fn a_reprocessing_stays_only_if_its_parked_record_was_refused() {
-    let (one, both) = (
-        arguments(&[REPROCESSING]),
-        arguments(&[MESSAGE, REPROCESSING]),
-    );
+    let single = arguments(&[REPROCESSING]);
+    let both = arguments(&[MESSAGE, REPROCESSING]);
     let found = Found {
         parked: Some(RecordId::parse(MESSAGE)),
         ..alone(REPROCESSING, completed())
@@ -164,40 +164,42 @@ fn a_reprocessing_stays_only_if_its_parked_record_was_refused() {
     );
     let deletions = vec![alone(MESSAGE, completed())];
     assert_eq!(plan(&both, deletions).obstacle(&found), None);
-    assert_eq!(plan(&one, vec![]).obstacle(&found), None);
-    assert!(plan(&one, vec![found]).splits_a_key());
+    assert_eq!(plan(&single, vec![]).obstacle(&found), None);
+    assert!(plan(&single, vec![found]).splits_a_key());
 }
 
 #[test]
 fn what_a_delivery_does_during_the_prompt_is_judged_at_the_time_of_the_answer() {
     let answered = NOW + 600;
-    let (of_message, of_run) = (arguments(&[MESSAGE]), arguments(&[RUN]));
+    let only_message = arguments(&[MESSAGE]);
+    let only_run = arguments(&[RUN]);
     for (record, stays) in [
         (completed(), true),
         (with_a_step(), true),
         (leased_until(answered + 30), true),
         (leased_until(NOW + 30), false),
     ] {
-        let (found, runs) = (
-            alone(MESSAGE, given_up()),
-            [(RecordId::parse(RUN), record.clone())],
-        );
-        let obstacle = plan(&of_message, vec![]).late_obstacle(&found, None, &runs, at(answered));
+        let found = alone(MESSAGE, given_up());
+        let runs = [(RecordId::parse(RUN), record.clone())];
+        let obstacle = plan(&only_message, vec![]).late_obstacle(&found, None, &runs, at(answered));
         assert_eq!(topic(obstacle), stays.then_some(Topic::ForgetChanged));
 
-        let (found, message) = (alone(RUN, given_up()), (RecordId::parse(MESSAGE), record));
+        let found = alone(RUN, given_up());
+        let message = (RecordId::parse(MESSAGE), record);
         let obstacle =
-            plan(&of_run, vec![]).late_obstacle(&found, Some(&message), &[], at(answered));
+            plan(&only_run, vec![]).late_obstacle(&found, Some(&message), &[], at(answered));
         assert_eq!(topic(obstacle), stays.then_some(Topic::ForgetRun));
     }
     let shown = message_with_run(given_up(), completed());
-    let obstacle = plan(&of_message, vec![]).late_obstacle(&shown, None, &shown.runs, at(answered));
+    let obstacle =
+        plan(&only_message, vec![]).late_obstacle(&shown, None, &shown.runs, at(answered));
     assert_eq!(obstacle, None);
 }
 
 #[test]
 fn only_a_kept_run_that_is_completed_and_has_not_expired_keeps_its_writes() {
-    let (one, both) = (arguments(&[MESSAGE]), arguments(&[MESSAGE, RUN]));
+    let single = arguments(&[MESSAGE]);
+    let both = arguments(&[MESSAGE, RUN]);
     for (run, splits, kept) in [
         (completed_until(NOW), true, 1),
         (completed_until(NOW - 1), true, 0),
@@ -205,7 +207,7 @@ fn only_a_kept_run_that_is_completed_and_has_not_expired_keeps_its_writes() {
         (given_up(), false, 0),
     ] {
         let message = || message_with_run(completed(), run.clone());
-        let split = plan(&one, vec![message()]);
+        let split = plan(&single, vec![message()]);
         assert_eq!(
             (split.splits_a_key(), split.kept_writes().count()),
             (splits, kept)
