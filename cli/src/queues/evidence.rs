@@ -184,7 +184,7 @@ impl<'a> Evidence<'a> {
             .take(MAX_GUESSES_PER_MESSAGE)
         {
             // The id of a key such as `sha256:1d` has only a hash of that key, so compare the ids.
-            let guess = RecordId::of_message(&self.function.consumer, &value);
+            let guess = RecordId::for_message(&self.function.consumer, &value);
             if self.guessed.len() < self.max_guesses
                 && guess != id
                 && may_be_key(&value, &place)

@@ -54,7 +54,7 @@ impl RecordId {
     }
 
     /// Returns the id that the library gives to a message with this key.
-    pub(crate) fn of_message(consumer: &str, key: &str) -> Self {
+    pub(crate) fn for_message(consumer: &str, key: &str) -> Self {
         Self::new(consumer, Namespace::Messages, Key::Known(key.to_owned()))
     }
 
@@ -134,7 +134,7 @@ impl RecordId {
     /// For the id of a reprocessing whose key is known, returns that of the parked record.
     pub(crate) fn parked(&self) -> Option<Self> {
         let consumer = &self.parts_in(Namespace::Calls)?.consumer;
-        Some(Self::of_message(
+        Some(Self::for_message(
             consumer,
             self.key()?.strip_suffix(REDRIVE)?,
         ))

@@ -64,8 +64,9 @@ async fn related_ids_are_those_that_the_library_writes() -> Result<(), TestError
         let reprocessing = written_by_run(format!("{key}#redrive")).await?;
 
         // The key itself leads to each id, and back.
-        let typed = RecordId::of_message(CONSUMER, &key);
-        let (its_run, its_reprocessing) = (typed.run().unwrap(), typed.reprocessing().unwrap());
+        let typed = RecordId::for_message(CONSUMER, &key);
+        let its_run = typed.run().unwrap();
+        let its_reprocessing = typed.reprocessing().unwrap();
         assert_eq!(
             [&typed, &its_run, &its_reprocessing],
             [&message, &run, &reprocessing]

@@ -87,7 +87,7 @@ async fn record_ids(
     let mut ids = Vec::new();
     for key in keys {
         whole_key(Some(key.clone()), "the key").map_err(|_| format!("{key:?} can't be a key"))?;
-        let id = RecordId::of_message(consumer, key);
+        let id = RecordId::for_message(consumer, key);
         // The `redrive_key` of a parked item names a `run`, unless a message has that key, too.
         ids.push(match id.run().filter(RecordId::may_reprocess) {
             Some(run) if matches!(read_any(&store, &id).await?, RecordView::Nothing) => run,
