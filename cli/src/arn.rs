@@ -34,10 +34,10 @@ pub(crate) fn resource_name(resource: &str) -> &str {
 }
 
 /// Returns whether two names or ARNs stand for one table. A plain name fits any account.
-pub(crate) fn is_same_table(one: &str, other: &str) -> bool {
-    let arns = Arn::parse(one).zip(Arn::parse(other));
-    resource_name(one) == resource_name(other)
-        && arns.is_none_or(|(one, other)| one.account == other.account)
+pub(crate) fn is_same_table(table: &str, other: &str) -> bool {
+    let arns = Arn::parse(table).zip(Arn::parse(other));
+    resource_name(table) == resource_name(other)
+        && arns.is_none_or(|(arn, other)| arn.account == other.account)
 }
 
 impl<'a> Arn<'a> {

@@ -18,8 +18,8 @@ use crate::failure::Failure;
 use crate::interrupt;
 
 /// The time after which a reply counts as lost. By default, the SDK waits without an end.
-const LONGEST_ATTEMPT: Duration = Duration::from_secs(60);
-const LONGEST_CONNECT: Duration = Duration::from_secs(5);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_mins(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pauses before a read of records is repeated.
 const PAUSES_MILLIS: [u64; 5] = [50, 100, 200, 400, 800];
 /// The further pauses while the table throttles.
@@ -29,8 +29,8 @@ const THROTTLED_PAUSES_MILLIS: [u64; 2] = [1_600, 3_200];
 /// time to get credentials.
 pub(crate) fn store(client: aws_sdk_dynamodb::Client, table: &str) -> DynamoDbStore {
     DynamoDbStore::new(client, table)
-        .connect_timeout(LONGEST_CONNECT)
-        .attempt_timeout(LONGEST_ATTEMPT)
+        .connect_timeout(CONNECT_TIMEOUT)
+        .attempt_timeout(ATTEMPT_TIMEOUT)
 }
 
 /// Repeats a read of records that fails, unless that can't help. The store turns the SDK's retries
@@ -44,7 +44,7 @@ pub(crate) async fn retry_read<T, E: Error + 'static>(
         .enumerate()
     {
         let end = read().await;
-        let is_repeated = |error: &E| match failure_of(error) {
+        let is_repeated = |error: &E| match find_store_failure(error) {
             Some(StoreFailure::Throttled) => true,
             Some(StoreFailure::Rejected) | None => false,
             Some(_) => at < PAUSES_MILLIS.len(),
@@ -58,7 +58,7 @@ pub(crate) async fn retry_read<T, E: Error + 'static>(
 }
 
 /// Returns how the store has failed, if this error or one of its causes is the store's.
-fn failure_of(error: &(dyn Error + 'static)) -> Option<StoreFailure> {
+fn find_store_failure(error: &(dyn Error + 'static)) -> Option<StoreFailure> {
     let mut causes = std::iter::successors(Some(error), |&error| error.source());
     causes.find_map(|cause| cause.downcast_ref().map(StoreError::failure))
 }
@@ -121,17 +121,18 @@ impl Clients {
     }
 
     pub(crate) async fn connect() -> Self {
-        let timeouts = TimeoutConfig::builder().operation_attempt_timeout(LONGEST_ATTEMPT);
+        let timeouts = TimeoutConfig::builder().operation_attempt_timeout(ATTEMPT_TIMEOUT);
         let config = aws_config::defaults(BehaviorVersion::latest());
         let config = config.timeout_config(timeouts.build()).load().await;
         // Retry more often than usual, because a throttled table is a common reason for a redrive.
         let patient = RetryConfig::standard()
             .with_max_attempts(PAUSES_MILLIS.len() as u32 + 1)
             .with_initial_backoff(Duration::from_millis(PAUSES_MILLIS[0]));
-        let of_tables = aws_sdk_dynamodb::config::Builder::from(&config).retry_config(patient);
+        let dynamodb_config =
+            aws_sdk_dynamodb::config::Builder::from(&config).retry_config(patient);
         Self {
             cloudformation: aws_sdk_cloudformation::Client::new(&config),
-            dynamodb: aws_sdk_dynamodb::Client::from_conf(of_tables.build()),
+            dynamodb: aws_sdk_dynamodb::Client::from_conf(dynamodb_config.build()),
             iam: aws_sdk_iam::Client::new(&config),
             lambda: aws_sdk_lambda::Client::new(&config),
             sqs: aws_sdk_sqs::Client::new(&config),

@@ -68,14 +68,20 @@ pub(crate) async fn live(arguments: Doctor) -> Result<Exit, Failure> {
 /// Checks templates. If one can't be read, the others are still checked and reported.
 pub(crate) fn templates(arguments: Check) -> Result<Exit, Failure> {
     let settings = settings(arguments.variables, arguments.parameter);
-    let (mut templates, mut reports, mut errors) = (Vec::new(), Vec::new(), Vec::new());
+    let mut templates = Vec::new();
+    let mut reports = Vec::new();
+    let mut errors = Vec::new();
     for file in &arguments.templates {
         match read(file) {
             Ok(template) => templates.push((file.display().to_string(), template)),
             Err(error) => errors.push(error),
         }
     }
-    let is_unknown = |name: &str| !templates.iter().any(|(_, one)| one.has_parameter(name));
+    let is_unknown = |name: &str| {
+        !templates
+            .iter()
+            .any(|(_, template)| template.has_parameter(name))
+    };
     // A parameter that no template has is a mistake, unless it may belong to an unread one.
     let are_all_read = errors.is_empty();
     for (file, template) in &templates {
@@ -118,9 +124,12 @@ fn settings(variables: Variables, parameters: Vec<(String, String)>) -> Settings
 fn doubt_outbox(reports: &mut [(String, Report)], settings: &Settings) {
     const RELAY: &str = "LI039";
     let has_outbox = reports.iter().any(|(_, report)| {
-        report.passed.iter().any(|one| one.code == RELAY)
-            || report.problems.iter().any(|one| one.code == RELAY)
-            || report.unchecked.iter().any(|one| one.code == RELAY)
+        report.passed.iter().any(|passed| passed.code == RELAY)
+            || report.problems.iter().any(|problem| problem.code == RELAY)
+            || report
+                .unchecked
+                .iter()
+                .any(|unchecked| unchecked.code == RELAY)
     });
     if let (Some(variable), [(_, first), ..]) = (&settings.outbox_variable, reports)
         && variable != "NONE"
@@ -179,7 +188,7 @@ fn text(name: &str, report: &Report, fixes_for: FixesFor) -> String {
             Severity::Warn => "warn",
         };
         let with = found.parameters.as_deref();
-        let with = with.map_or_else(String::new, |with| format!(" (with {with})"));
+        let with = with.map_or_default(|with| format!(" (with {with})"));
         lines.push(format!(
             "  {weight}  {}  {}: {}{with}",
             found.code, found.subject, found.problem
@@ -198,12 +207,17 @@ fn text(name: &str, report: &Report, fixes_for: FixesFor) -> String {
         report
             .unchecked
             .iter()
-            .map(|one| ((&*one.subject, &*one.reason), one.code)),
+            .map(|unchecked| ((&*unchecked.subject, &*unchecked.reason), unchecked.code)),
     ) {
         let (subject, reason) = subject;
         lines.push(format!("  not checked  {subject}: {reasons}: {reason}"));
     }
-    for (subject, titles) in grouped(report.passed.iter().map(|one| (&*one.subject, one.code))) {
+    for (subject, titles) in grouped(
+        report
+            .passed
+            .iter()
+            .map(|passed| (&*passed.subject, passed.code)),
+    ) {
         lines.push(format!("  pass  {subject}: {titles}"));
     }
     for function in &report.without_mapping {

@@ -109,7 +109,7 @@ fn plain(markdown: &str) -> String {
                 format!("explain {name}")
             }
             Some(anchor) => format!("cli/explain.md#{anchor}"),
-            None => address.strip_prefix("../").unwrap_or(address).to_owned(),
+            None => address.trim_prefix("../").to_owned(),
         };
         text += &format!("{before}{title} ({address})");
         rest = after;

@@ -8,11 +8,11 @@ use crate::failure::Failure;
 use crate::output::{Exit, print};
 
 /// Prints completions or the manual.
-pub(crate) fn generate(what: Generate) -> Result<Exit, Failure> {
+pub(crate) fn generate(target: Generate) -> Result<Exit, Failure> {
     let mut command = Arguments::command();
     let name = command.get_name().to_owned();
     let mut text = Vec::new();
-    match what {
+    match target {
         Generate::Completions { shell } => {
             clap_complete::generate(shell, &mut command, name, &mut text);
         }
@@ -22,7 +22,7 @@ pub(crate) fn generate(what: Generate) -> Result<Exit, Failure> {
             pages.extend(
                 command
                     .get_subcommands()
-                    .filter(|one| one.get_name() != "help")
+                    .filter(|subcommand| subcommand.get_name() != "help")
                     .cloned(),
             );
             for page in pages {

@@ -70,17 +70,22 @@ mod tests {
 
     use crate::args::Arguments;
 
-    const LINES_OF_A_SCREEN: usize = 30;
-    const COLUMNS_OF_A_SCREEN: usize = 100;
+    const SCREEN_LINES: usize = 30;
+    const SCREEN_COLUMNS: usize = 100;
 
     /// Returns the command and all its subcommands.
     fn commands() -> Vec<Command> {
         let mut command = Arguments::command();
         command.build();
-        let (mut open, mut all) = (vec![command], Vec::new());
+        let mut open = vec![command];
+        let mut all = Vec::new();
         while let Some(command) = open.pop() {
             let below = command.get_subcommands();
-            open.extend(below.filter(|one| one.get_name() != "help").cloned());
+            open.extend(
+                below
+                    .filter(|subcommand| subcommand.get_name() != "help")
+                    .cloned(),
+            );
             // The value of a variable in this shell is no part of the help.
             all.push(command.mut_args(|argument| argument.hide_env_values(true)));
         }
@@ -91,9 +96,9 @@ mod tests {
     fn each_short_help_fits_on_a_screen() {
         for mut command in commands() {
             let help = command.render_help().to_string();
-            assert!(help.lines().count() <= LINES_OF_A_SCREEN, "{help}");
+            assert!(help.lines().count() <= SCREEN_LINES, "{help}");
             for line in help.lines() {
-                assert!(line.chars().count() <= COLUMNS_OF_A_SCREEN, "{line}");
+                assert!(line.chars().count() <= SCREEN_COLUMNS, "{line}");
             }
         }
     }
@@ -102,7 +107,10 @@ mod tests {
     fn each_long_help_has_every_flag() {
         for mut command in commands() {
             let help = command.render_long_help().to_string();
-            for flag in command.get_arguments().filter_map(|one| one.get_long()) {
+            for flag in command
+                .get_arguments()
+                .filter_map(|argument| argument.get_long())
+            {
                 assert!(help.contains(&format!(" --{flag}")), "{flag}: {help}");
             }
         }

@@ -41,13 +41,13 @@ impl FromStr for KeyPlace {
 /// Returns the library's key for one place, or for several parts.
 pub(crate) fn key(places: &[KeyPlace]) -> Result<Key, Failure> {
     if let [place] = places {
-        return one(place);
+        return single_key(place);
     }
-    let keys: Result<Vec<Key>, Failure> = places.iter().map(one).collect();
+    let keys: Result<Vec<Key>, Failure> = places.iter().map(single_key).collect();
     Ok(Key::parts(keys?))
 }
 
-fn one(place: &KeyPlace) -> Result<Key, Failure> {
+fn single_key(place: &KeyPlace) -> Result<Key, Failure> {
     Ok(match place {
         KeyPlace::MessageId => Key::message_id(),
         KeyPlace::SnsMessageId => Key::sns_message_id(),

@@ -50,7 +50,7 @@ fn arguments() -> Arguments {
     Arguments::try_parse().unwrap_or_else(|error| {
         // The error quotes the argument, which may be a key with control characters that a script
         // has passed on. So parse again with escaped arguments.
-        let shown = std::env::args_os().map(|one| visible(&one.to_string_lossy()));
+        let shown = std::env::args_os().map(|argument| visible(&argument.to_string_lossy()));
         Arguments::try_parse_from(shown)
             .err()
             .unwrap_or(error)
@@ -71,7 +71,8 @@ fn tell_inherited_table(command: &Command) {
         Command::Reconcile(arguments) => &arguments.records.table,
         _ => return,
     };
-    let is_given = std::env::args_os().any(|one| one.as_encoded_bytes().starts_with(b"--table"));
+    let is_given =
+        std::env::args_os().any(|argument| argument.as_encoded_bytes().starts_with(b"--table"));
     if !is_given {
         tell(&format!("using the table {table}, from IDEMPOTENCY_TABLE"));
     }
@@ -94,7 +95,7 @@ async fn run(command: Command) -> Result<Exit, Failure> {
         Command::Resolve(arguments) => records::resolve(arguments).await,
         Command::Reconcile(arguments) => reconcile::reconcile(arguments).await,
         Command::Table(Table::Create { name, dry_run }) => records::create(&name, dry_run).await,
-        Command::Generate(what) => generate::generate(what),
+        Command::Generate(target) => generate::generate(target),
         Command::Explain { code } => explain::explain(&code),
     }
 }

@@ -111,16 +111,16 @@ pub(crate) fn confirm(question: &str, otherwise: &str) -> Result<(), Failure> {
 
 /// A progress line for long work. It is printed only on a terminal.
 pub(crate) struct Progress {
-    what: &'static str,
+    label: &'static str,
     total: Option<u64>,
     is_shown: bool,
 }
 
 impl Progress {
     /// Begins to count things of this kind. The total is approximate.
-    pub(crate) fn new(what: &'static str, total: Option<u64>) -> Self {
+    pub(crate) fn new(label: &'static str, total: Option<u64>) -> Self {
         Self {
-            what,
+            label,
             total,
             is_shown: io::stderr().is_terminal(),
         }
@@ -129,10 +129,8 @@ impl Progress {
     /// Shows how many are done.
     pub(crate) fn show(&self, done: usize) {
         if self.is_shown {
-            let total = self
-                .total
-                .map_or_else(String::new, |all| format!(" of about {all}"));
-            tell_unescaped(&format!("\r{done}{total} {}", self.what));
+            let total = self.total.map_or_default(|all| format!(" of about {all}"));
+            tell_unescaped(&format!("\r{done}{total} {}", self.label));
         }
     }
 

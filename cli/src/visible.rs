@@ -36,11 +36,7 @@ pub(crate) struct Lines(pub(crate) String);
 
 impl fmt::Write for Lines {
     fn write_str(&mut self, line: &str) -> fmt::Result {
-        writeln!(
-            self.0,
-            "{}",
-            visible(line.strip_suffix('\n').unwrap_or(line))
-        )
+        writeln!(self.0, "{}", visible(line.trim_suffix('\n')))
     }
 
     fn write_fmt(&mut self, line: fmt::Arguments<'_>) -> fmt::Result {
