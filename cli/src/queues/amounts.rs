@@ -49,8 +49,8 @@ async fn read(queue: &mut Queue<'_>, judge: &Judge, pointer: &str) -> Result<Amo
         if messages.is_empty() {
             break;
         }
-        for preview in judge.find_keys(&messages, &queue.arn).await? {
-            match (preview.record_id, preview.delivery) {
+        for assessment in judge.find_keys(&messages, &queue.arn).await? {
+            match (assessment.record_id, assessment.delivery) {
                 (Some(id), Some(delivery)) => {
                     let amount = amount(&delivery, pointer);
                     amounts.entry(id.to_string()).or_default().push(amount);

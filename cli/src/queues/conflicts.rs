@@ -4,17 +4,19 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use lambda_idempotency::Forecast;
 use lambda_idempotency::internal::{Fingerprint, differences};
-use lambda_idempotency::{Forecast, Preview};
 
+use super::assessment::Assessment;
 use super::forecast::is_key_only;
 
 const MAX_NAMED_POINTERS: usize = 5;
 
 /// Returns whether the record fails to show which payload is applied under the key. That is so if
 /// the key is unfinished, or completed without a fingerprint.
-pub(super) fn is_open(preview: &Preview) -> bool {
-    matches!(preview.forecast, Forecast::Run | Forecast::InProgress(_)) || is_key_only(preview)
+pub(super) fn is_open(assessment: &Assessment) -> bool {
+    matches!(assessment.forecast, Forecast::Run | Forecast::InProgress(_))
+        || is_key_only(assessment)
 }
 
 /// What two messages with the same key are compared by.
@@ -46,18 +48,18 @@ pub(super) struct Payload {
 
 impl Payload {
     /// Returns `None` for a message without a key.
-    pub(super) fn new(preview: &Preview) -> Option<Self> {
+    pub(super) fn new(assessment: &Assessment) -> Option<Self> {
         Some(Self {
-            record_id: preview.record_id.clone()?,
+            record_id: assessment.record_id.clone()?,
             content: Content {
-                fingerprint: preview.fingerprint.clone()?,
-                detail_type: preview.detail_type.clone(),
+                fingerprint: assessment.fingerprint.clone()?,
+                detail_type: assessment.detail_type.clone(),
             },
-            body: preview.delivery.as_ref()?.body().into(),
-            is_candidate: is_open(preview)
-                || preview.is_begun_with_another_payload
-                || (preview.uncompared.is_some() && !preview.is_done),
-            would_fail: matches!(preview.forecast, Forecast::Fail(_)),
+            body: assessment.delivery.as_ref()?.body().into(),
+            is_candidate: is_open(assessment)
+                || assessment.is_begun_with_another_payload
+                || (assessment.uncompared.is_some() && !assessment.is_done),
+            would_fail: matches!(assessment.forecast, Forecast::Fail(_)),
         })
     }
 

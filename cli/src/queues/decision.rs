@@ -5,9 +5,10 @@
 //! the queue as a whole: where a message came from, and whether it waits in a FIFO message group.
 
 use aws_sdk_sqs::types::Message;
+use lambda_idempotency::Forecast;
 use lambda_idempotency::internal::Record;
-use lambda_idempotency::{Forecast, Preview};
 
+use super::assessment::Assessment;
 use super::conflicts::{Rival, is_open};
 use super::doubt::Doubt;
 use super::forecast::{
@@ -56,35 +57,37 @@ impl Facts {
     /// Collects all facts except `rival`, which the caller sets once it has read the other
     /// messages.
     pub(super) fn new(verdict: &Verdict, risks: &Risks, judge: &Judge, is_fifo: bool) -> Self {
-        let preview = &verdict.preview;
-        let would_run = matches!(preview.forecast, Forecast::Run);
+        let assessment = &verdict.assessment;
+        let would_run = matches!(assessment.forecast, Forecast::Run);
         // A record without steps lets any body run, so it may belong to a corrected message that is
         // waiting. That can't happen if the key is the message id.
         let is_begun = |record: &Record| !record.unsettled_steps().is_empty();
-        let has_begun_step = !preview.repeats_work && preview.record.as_ref().is_some_and(is_begun);
-        let continues = would_run && (preview.steps > 0 || has_begun_step || judge.uses_identity);
-        let uncompared = preview.uncompared.as_ref();
+        let has_begun_step =
+            !assessment.repeats_work && assessment.record.as_ref().is_some_and(is_begun);
+        let continues =
+            would_run && (assessment.steps > 0 || has_begun_step || judge.uses_identity);
+        let uncompared = assessment.uncompared.as_ref();
         let is_about_settings = verdict.doubt == uncompared.map(|stored| judge.uncompared(stored));
         Self {
             rival: None,
-            moved_rival: if is_open(preview) {
+            moved_rival: if is_open(assessment) {
                 verdict.moved_rival.clone()
             } else {
                 None
             },
             doubt: verdict.doubt.clone(),
             is_doubt_acceptable: continues && is_about_settings,
-            obstacle: (!would_run).then(|| why_it_would_not_run(preview)),
-            is_done: preview.is_done,
-            repeats_work: preview.repeats_work,
-            outlives_steps: outlives_steps(preview),
-            overtakes: overtakes(preview),
+            obstacle: (!would_run).then(|| why_it_would_not_run(assessment)),
+            is_done: assessment.is_done,
+            repeats_work: assessment.repeats_work,
+            outlives_steps: outlives_steps(assessment),
+            overtakes: overtakes(assessment),
             loses_record: risks.loses_record,
             has_run_record: verdict.run.is_some(),
             is_unsafe_with_all: verdict.has_unread_key
-                || may_be_lost(preview, judge.uses_identity)
-                || has_unreadable_record(preview)
-                || ends_soon(preview),
+                || may_be_lost(assessment, judge.uses_identity)
+                || has_unreadable_record(assessment)
+                || ends_soon(assessment),
             risk: if risks.are_harmless() {
                 None
             } else {
@@ -214,15 +217,15 @@ pub(super) fn blocks_group(action: &Action, facts: &Facts, overrides: &Overrides
 }
 
 /// Returns whether the function may delete the message as a duplicate, though its work is not done.
-fn may_be_lost(preview: &Preview, uses_identity: bool) -> bool {
+fn may_be_lost(assessment: &Assessment, uses_identity: bool) -> bool {
     // If the key is the message id, the running attempt works on a copy of this very message.
-    if uses_identity && matches!(preview.forecast, Forecast::InProgress(_)) {
+    if uses_identity && matches!(assessment.forecast, Forecast::InProgress(_)) {
         return false;
     }
     // A stored fingerprint is not enough to protect a different body. The function compares it only
     // as long as it makes its own fingerprints with the same settings.
-    let may_differ = preview.record.is_some() && !preview.has_same_fingerprint;
-    preview.is_parked || (may_differ && !preview.is_done)
+    let may_differ = assessment.record.is_some() && !assessment.has_same_fingerprint;
+    assessment.is_parked || (may_differ && !assessment.is_done)
 }
 
 #[cfg(test)]

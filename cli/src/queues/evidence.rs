@@ -124,7 +124,7 @@ impl<'a> Evidence<'a> {
     }
 
     pub(super) fn note(&mut self, message: &Message, verdict: &Verdict, seen_work: &SeenWork) {
-        let preview = &verdict.preview;
+        let assessment = &verdict.assessment;
         // Skip a message that does not fit the options. It is never moved, and its own record would
         // be mistaken for a record under a different key.
         if verdict.has_unread_key {
@@ -132,25 +132,25 @@ impl<'a> Evidence<'a> {
         }
         // A handler may pass any value of the message to `run`, so the record of such a call does
         // not confirm the options.
-        self.has_record |= preview.record.is_some() || seen_work.has(preview);
-        let record = preview.record.as_ref();
+        self.has_record |= assessment.record.is_some() || seen_work.has(assessment);
+        let record = assessment.record.as_ref();
         let is_completed = record.is_some_and(|record| record.status == Status::Completed);
         self.completions += usize::from(is_completed);
-        let continues = matches!(preview.forecast, Forecast::Run) && preview.steps > 0;
+        let continues = matches!(assessment.forecast, Forecast::Run) && assessment.steps > 0;
         self.is_key_confirmed |= record.is_some_and(|record| {
             record.fingerprint.is_some()
-                && preview.uncompared.is_none()
-                && (preview.is_done || continues || preview.has_same_fingerprint)
+                && assessment.uncompared.is_none()
+                && (assessment.is_done || continues || assessment.has_same_fingerprint)
         });
         self.max_guesses += READS_PER_MESSAGE;
         self.reads_left += READS_PER_MESSAGE;
-        let id = RecordId::parse(preview.record_id.as_deref().unwrap_or_default());
+        let id = RecordId::parse(assessment.record_id.as_deref().unwrap_or_default());
         let key = id.stored_key();
         self.forms.extend(key.map(form));
         // Consumers in a chain or behind one SNS topic complete the same keys. So a completed
         // record does not confirm `--consumer`; only an unfinished one does.
         let is_open = record.is_none() || is_completed;
-        let is_suspect: IsSuspect = if is_completed && preview.repeats_work {
+        let is_suspect: IsSuspect = if is_completed && assessment.repeats_work {
             |state| !matches!(state, State::Completed | State::DoneAndExpired)
         } else {
             |state| state != State::Completed

@@ -1,11 +1,12 @@
-//! Helpers that say what a [`Preview`] means for a move, and the texts that `replay-check` and
+//! Helpers that say what an [`Assessment`] means for a move, and the texts that `replay-check` and
 //! `redrive` share.
 
 use std::time::{Duration, SystemTime};
 
+use lambda_idempotency::Forecast;
 use lambda_idempotency::internal::{Moment, Record, Status};
-use lambda_idempotency::{Forecast, Preview};
 
+use super::assessment::Assessment;
 use crate::explain::Topic;
 use crate::output::tell;
 use crate::records::has_work;
@@ -35,25 +36,27 @@ pub(super) const KEY_ONLY: &str = "key only: the record has no fingerprint";
 const MAX_WAIT: Duration = Duration::from_hours(1);
 
 /// Returns whether the key is done, and its record does not say with which payload.
-pub(super) fn is_key_only(preview: &Preview) -> bool {
-    let record = preview.record.as_ref();
-    preview.is_done && record.is_some_and(|record| record.fingerprint.is_none())
+pub(super) fn is_key_only(assessment: &Assessment) -> bool {
+    let record = assessment.record.as_ref();
+    assessment.is_done && record.is_some_and(|record| record.fingerprint.is_none())
 }
 
 /// Returns whether the message would take its key from another payload, whose retry may be waiting.
-pub(super) fn overtakes(preview: &Preview) -> bool {
-    matches!(preview.forecast, Forecast::Run) && preview.is_begun_with_another_payload
+pub(super) fn overtakes(assessment: &Assessment) -> bool {
+    matches!(assessment.forecast, Forecast::Run) && assessment.is_begun_with_another_payload
 }
 
 /// Returns whether the message's record can't be read. The function may still claim the key, and
 /// then repeats the work.
-pub(super) fn has_unreadable_record(preview: &Preview) -> bool {
-    preview.has_record && preview.record.is_none() && matches!(preview.forecast, Forecast::Fail(_))
+pub(super) fn has_unreadable_record(assessment: &Assessment) -> bool {
+    assessment.has_record
+        && assessment.record.is_none()
+        && matches!(assessment.forecast, Forecast::Fail(_))
 }
 
 /// Returns whether the record may expire before the moved message is delivered.
-pub(super) fn ends_soon(preview: &Preview) -> bool {
-    preview.record.as_ref().is_some_and(is_about_to_end)
+pub(super) fn ends_soon(assessment: &Assessment) -> bool {
+    assessment.record.as_ref().is_some_and(is_about_to_end)
 }
 
 pub(super) fn is_about_to_end(record: &Record) -> bool {
@@ -64,18 +67,18 @@ pub(super) fn is_about_to_end(record: &Record) -> bool {
 
 /// Returns whether the message would run, perhaps after its record has expired with its steps. A step
 /// without a result counts, too, because it would then call as if for the first time.
-pub(super) fn outlives_steps(preview: &Preview) -> bool {
+pub(super) fn outlives_steps(assessment: &Assessment) -> bool {
     let has_steps = |record: &Record| record.status != Status::Completed && has_work(record);
-    matches!(preview.forecast, Forecast::Run)
-        && preview.record.as_ref().is_some_and(has_steps)
-        && ends_soon(preview)
+    matches!(assessment.forecast, Forecast::Run)
+        && assessment.record.as_ref().is_some_and(has_steps)
+        && ends_soon(assessment)
 }
 
 /// Explains why the handler would not run for a message that is not known to be done.
-pub(super) fn why_it_would_not_run(preview: &Preview) -> (Topic, &'static str) {
-    match &preview.forecast {
-        _ if preview.is_parked => (Topic::Parked, "its key belongs to a parked stream record"),
-        _ if preview.is_done_with_another_payload => (
+pub(super) fn why_it_would_not_run(assessment: &Assessment) -> (Topic, &'static str) {
+    match &assessment.forecast {
+        _ if assessment.is_parked => (Topic::Parked, "its key belongs to a parked stream record"),
+        _ if assessment.is_done_with_another_payload => (
             Topic::BodyDiffers,
             "its key was completed with a different body",
         ),
@@ -83,8 +86,8 @@ pub(super) fn why_it_would_not_run(preview: &Preview) -> (Topic, &'static str) {
         Forecast::Fail(error) if error.is_payload_mismatch() => {
             (Topic::BodyDiffers, "its key was used with a different body")
         }
-        _ if has_unreadable_record(preview) => (Topic::Unreadable, "its record can't be read"),
-        _ if preview.record_id.is_none() => (
+        _ if has_unreadable_record(assessment) => (Topic::Unreadable, "its record can't be read"),
+        _ if assessment.record_id.is_none() => (
             Topic::NoKey,
             "it lacks what --key, --envelope or --fingerprint-at names",
         ),

@@ -15,10 +15,11 @@ use futures_util::future::try_join_all;
 use lambda_idempotency::internal::{Fingerprint, Moment, Record, RecordView, Status};
 use lambda_idempotency::{
     Delivery, DynamoDbStore, Envelope, Error, Forecast, HandlerError, Idempotency,
-    Message as Received, Preview,
+    Message as Received,
 };
 use lambda_idempotency_rules::for_shell;
 
+use super::assessment::Assessment;
 use super::conflicts::{Conflicts, Payload};
 use super::doubt::Doubt;
 use super::forecast::{has_unreadable_record, is_about_to_end, is_key_only, overtakes};
@@ -35,7 +36,7 @@ use crate::records::{State, has_work, noted_runs, read_any};
 
 /// The forecast for a message, with everything else that was read about its key.
 pub(super) struct Verdict {
-    pub(super) preview: Preview,
+    pub(super) assessment: Assessment,
     /// Why the forecast may be wrong, for example because the record was written with other
     /// settings.
     pub(super) doubt: Option<Doubt>,
@@ -171,68 +172,68 @@ impl Judge {
         if messages.is_empty() {
             return Ok(verdicts);
         }
-        let mut previews = self
-            .preview(messages, arn, self.envelope, &self.fingerprint_at)
+        let mut assessments = self
+            .assess(messages, arn, self.envelope, &self.fingerprint_at)
             .await?;
         let runs = try_join_all(
-            previews
+            assessments
                 .iter_mut()
-                .map(|preview| self.read_run_record(preview)),
+                .map(|assessment| self.read_run_record(assessment)),
         )
         .await?;
         let (runs, doubts): (Vec<_>, Vec<_>) = runs.into_iter().unzip();
-        self.seen_work.compare(&mut previews, &runs).await?;
-        self.remember_rivals(&mut previews);
-        for ((message, mut preview), (run, run_doubt)) in messages
+        self.seen_work.compare(&mut assessments, &runs).await?;
+        self.remember_rivals(&mut assessments);
+        for ((message, mut assessment), (run, run_doubt)) in messages
             .iter()
-            .zip(previews)
+            .zip(assessments)
             .zip(runs.into_iter().zip(doubts))
         {
-            let noted_runs = self.read_noted_runs(&mut preview).await?;
+            let noted_runs = self.read_noted_runs(&mut assessment).await?;
             let mut other_payload = None;
-            let doubt = match &preview.uncompared {
+            let doubt = match &assessment.uncompared {
                 _ if self.has_two_keys(message) => Some(Doubt::TwoIds),
                 _ if run_doubt.is_some() => run_doubt,
                 Some(stored) => {
-                    let envelope_doubt = self.doubt_envelope(message, arn, &preview).await?;
+                    let envelope_doubt = self.doubt_envelope(message, arn, &assessment).await?;
                     Some(envelope_doubt.unwrap_or_else(|| self.uncompared(stored)))
                 }
-                None if is_key_only(&preview)
-                    && !preview.repeats_work
+                None if is_key_only(&assessment)
+                    && !assessment.repeats_work
                     && !self.fingerprint_at.is_empty() =>
                 {
                     Some(Doubt::NoFingerprint)
                 }
                 // Only the message's own record confirms the key. A handler may pass any value of
                 // the message to `run`, so the record of such a call proves nothing.
-                None if preview.record.is_none() && !has_unreadable_record(&preview) => self
-                    .doubt_key(message, arn, &preview)
+                None if assessment.record.is_none() && !has_unreadable_record(&assessment) => self
+                    .doubt_key(message, arn, &assessment)
                     .await?
                     .map(|(why, payload)| {
                         other_payload = payload;
                         why
                     }),
-                None => self.doubt_envelope(message, arn, &preview).await?,
+                None => self.doubt_envelope(message, arn, &assessment).await?,
             };
-            let doubt = self.remember_doubt(message, &preview, doubt);
-            let payload = match preview.record_id {
-                Some(_) => Payload::new(&preview),
+            let doubt = self.remember_doubt(message, &assessment, doubt);
+            let payload = match assessment.record_id {
+                Some(_) => Payload::new(&assessment),
                 None => self.whole_payload(message, arn).await?,
             };
-            let has_unread_key = preview.record_id.is_none() && payload.is_some();
+            let has_unread_key = assessment.record_id.is_none() && payload.is_some();
             verdicts.push(Verdict {
                 // If the key is the message id, no other body can have it, so no note is needed.
                 note: if self.uses_identity {
                     None
                 } else {
-                    Note::new(message, &preview)
+                    Note::new(message, &assessment)
                 },
                 payload,
                 other_payload,
                 moved_rival: None,
                 run,
                 noted_runs,
-                preview,
+                assessment,
                 doubt,
                 has_unread_key,
             });
@@ -247,13 +248,13 @@ impl Judge {
         Ok(verdicts)
     }
 
-    /// Returns a preview of each message, which has its record's id and its body without the envelope.
+    /// Assesses each message, to find its record's id and its body without the envelope.
     pub(super) async fn find_keys(
         &self,
         messages: &[Message],
         arn: &str,
-    ) -> Result<Vec<Preview>, Failure> {
-        self.preview(messages, arn, self.envelope, &[]).await
+    ) -> Result<Vec<Assessment>, Failure> {
+        self.assess(messages, arn, self.envelope, &[]).await
     }
 
     /// Returns the doubt that counts for a message. For a message that would run, that is the first
@@ -262,7 +263,7 @@ impl Judge {
     fn remember_doubt(
         &self,
         message: &Message,
-        preview: &Preview,
+        assessment: &Assessment,
         doubt: Option<Doubt>,
     ) -> Option<Doubt> {
         let mut doubts = self.doubts.borrow_mut();
@@ -270,54 +271,54 @@ impl Judge {
         if let Some(doubt) = &doubt {
             doubts.entry(id.to_owned()).or_insert_with(|| doubt.clone());
         }
-        match preview.forecast {
+        match assessment.forecast {
             Forecast::Run => doubts.get(id).cloned(),
             _ => doubt,
         }
     }
 
-    /// Marks a preview as begun with another payload if an earlier read of its record has shown
-    /// that.
-    fn remember_rivals(&self, previews: &mut [Preview]) {
+    /// Marks a message's key as begun with another payload if an earlier read of its record has
+    /// shown that.
+    fn remember_rivals(&self, assessments: &mut [Assessment]) {
         let mut rivaled = self.rivaled.borrow_mut();
-        for preview in previews {
-            let Some(id) = preview.record_id.as_deref() else {
+        for assessment in assessments {
+            let Some(id) = assessment.record_id.as_deref() else {
                 continue;
             };
             // Suppose that another payload held the key at the first read. Once its attempt has
             // failed or timed out, the record may no longer show that, but SQS will still deliver
             // that message again.
-            let payload = (id.to_owned(), preview.fingerprint.clone());
-            let is_held = matches!(preview.forecast, Forecast::InProgress(_));
-            let is_compared = preview.uncompared.is_none()
-                && preview
+            let payload = (id.to_owned(), assessment.fingerprint.clone());
+            let is_held = matches!(assessment.forecast, Forecast::InProgress(_));
+            let is_compared = assessment.uncompared.is_none()
+                && assessment
                     .record
                     .as_ref()
                     .is_some_and(|record| record.fingerprint.is_some());
-            if preview.is_begun_with_another_payload
+            if assessment.is_begun_with_another_payload
                 || (is_held && !is_compared && !self.uses_identity)
             {
                 rivaled.insert(payload);
-            } else if matches!(preview.forecast, Forecast::Run) && !is_compared {
-                preview.is_begun_with_another_payload = rivaled.contains(&payload);
+            } else if matches!(assessment.forecast, Forecast::Run) && !is_compared {
+                assessment.is_begun_with_another_payload = rivaled.contains(&payload);
             }
         }
     }
 
     /// Reads the record of an `Idempotency::run` call with the message's key, and adds what it
-    /// shows to the preview. That record remains when the message's claim is released, and later
+    /// shows to the assessment. That record remains when the message's claim is released, and later
     /// attempts do not extend its retention.
     ///
     /// Returns the record if the call has done work, and a doubt if the message must be held
     /// because of it.
     async fn read_run_record(
         &self,
-        preview: &mut Preview,
+        assessment: &mut Assessment,
     ) -> Result<(Option<Record>, Option<Doubt>), Failure> {
-        if matches!(preview.forecast, Forecast::Duplicate) {
+        if matches!(assessment.forecast, Forecast::Duplicate) {
             return Ok((None, None));
         }
-        let id = preview.record_id.as_deref();
+        let id = assessment.record_id.as_deref();
         let Some(id) = id.and_then(|id| RecordId::parse(id).run()) else {
             return Ok((None, None));
         };
@@ -327,30 +328,30 @@ impl Judge {
             _ => return Ok((None, Some(Doubt::UnreadableRun))),
         };
         let has_work = has_work(&run);
-        preview.has_record = true;
-        preview.repeats_work |= has_work && is_about_to_end(&run);
-        let is_held = matches!(preview.forecast, Forecast::Run)
+        assessment.has_record = true;
+        assessment.repeats_work |= has_work && is_about_to_end(&run);
+        let is_held = matches!(assessment.forecast, Forecast::Run)
             && !self.uses_identity
             && State::from_record(&run, Moment::at(SystemTime::now())) == State::InProgress;
         Ok((has_work.then_some(run), is_held.then_some(Doubt::HeldRun)))
     }
 
     /// Reads the records of the `run`s with other keys that the message's record notes. If one of them
-    /// expires before the delivery, the handler repeats its steps, which the preview then shows.
+    /// expires before the delivery, the handler repeats its steps, which the assessment then shows.
     async fn read_noted_runs(
         &self,
-        preview: &mut Preview,
+        assessment: &mut Assessment,
     ) -> Result<Vec<(RecordId, Record)>, Failure> {
-        let same_key = (preview.record_id.as_deref()).and_then(|id| RecordId::parse(id).run());
+        let same_key = (assessment.record_id.as_deref()).and_then(|id| RecordId::parse(id).run());
         let unfinished =
-            (preview.record.iter()).filter(|record| record.status != Status::Completed);
+            (assessment.record.iter()).filter(|record| record.status != Status::Completed);
         let ids = Vec::from_iter(unfinished.flat_map(noted_runs));
         let mut runs = Vec::new();
         for id in ids {
             if same_key.as_ref() != Some(&id)
                 && let RecordView::Record(run) = read_any(&self.store, &id).await?
             {
-                preview.repeats_work |= has_work(&run) && is_about_to_end(&run);
+                assessment.repeats_work |= has_work(&run) && is_about_to_end(&run);
                 runs.push((id, run));
             }
         }
@@ -369,16 +370,16 @@ impl Judge {
             .iter()
             .map(|&wrapping| wrapping.into());
         for envelope in std::iter::once(self.envelope).chain(others) {
-            let mut previews = self
-                .preview(std::slice::from_ref(message), arn, envelope, &[])
+            let mut assessments = self
+                .assess(std::slice::from_ref(message), arn, envelope, &[])
                 .await?;
-            if let Some(preview) = previews.first_mut()
-                && let Some(payload) = Payload::new(preview)
+            if let Some(assessment) = assessments.first_mut()
+                && let Some(payload) = Payload::new(assessment)
             {
                 // Note the work under this key, because a later redrive with corrected options
                 // needs to know of it.
-                let (run, _) = self.read_run_record(preview).await?;
-                self.seen_work.compare(&mut previews, &[run]).await?;
+                let (run, _) = self.read_run_record(assessment).await?;
+                self.seen_work.compare(&mut assessments, &[run]).await?;
                 return Ok(Some(payload.failing()));
             }
         }
@@ -392,7 +393,7 @@ impl Judge {
         &self,
         message: &Message,
         arn: &str,
-        own: &Preview,
+        own: &Assessment,
     ) -> Result<Option<(Doubt, Option<Payload>)>, Failure> {
         let body = message.body().unwrap_or_default();
         let may_be_wrapped = body.contains("detail-type") || body.contains("TopicArn");
@@ -407,10 +408,10 @@ impl Judge {
             _ => Envelope::None,
         };
         let others = self
-            .preview(std::slice::from_ref(message), arn, other, &[])
+            .assess(std::slice::from_ref(message), arn, other, &[])
             .await?;
         let differs =
-            |other: &Preview| other.record_id.is_some() && other.record_id != own.record_id;
+            |other: &Assessment| other.record_id.is_some() && other.record_id != own.record_id;
         let mut has_record = others.iter().any(|other| other.has_record);
         for id in others
             .iter()
@@ -435,7 +436,7 @@ impl Judge {
         &self,
         message: &Message,
         arn: &str,
-        refused: &Preview,
+        refused: &Assessment,
     ) -> Result<Option<Doubt>, Failure> {
         let is_mismatch =
             matches!(&refused.forecast, Forecast::Fail(error) if error.is_payload_mismatch());
@@ -455,7 +456,7 @@ impl Judge {
         if !may_fit_another {
             return Ok(None);
         }
-        let fits = |other: &Preview| {
+        let fits = |other: &Assessment| {
             if is_default {
                 return other.has_same_fingerprint && other.record_id == refused.record_id;
             }
@@ -467,7 +468,7 @@ impl Judge {
         };
         for &envelope in Wrapping::value_variants() {
             let others = self
-                .preview(
+                .assess(
                     std::slice::from_ref(message),
                     arn,
                     envelope.into(),
@@ -498,13 +499,13 @@ impl Judge {
         }
     }
 
-    async fn preview(
+    async fn assess(
         &self,
         messages: &[Message],
         arn: &str,
         envelope: Envelope,
         pointers: &[String],
-    ) -> Result<Vec<Preview>, Failure> {
+    ) -> Result<Vec<Assessment>, Failure> {
         let mut service = self
             .idempotency
             .sqs_with(
@@ -535,18 +536,10 @@ impl Judge {
             });
             previews.await.map_err(of_read)
         });
-        let mut previews: Vec<Preview> = try_join_all(previews)
-            .await?
-            .into_iter()
-            .flatten()
-            .collect();
-        if !pointers.is_empty() {
-            // Only the named fields count, so another `detail-type` makes no conflict.
-            for preview in &mut previews {
-                preview.detail_type = None;
-            }
-        }
-        Ok(previews)
+        let previews = try_join_all(previews).await?.into_iter().flatten();
+        Ok(previews
+            .map(|preview| Assessment::new(preview, pointers))
+            .collect())
     }
 }
 

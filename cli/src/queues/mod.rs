@@ -10,6 +10,7 @@
 
 mod address;
 mod amounts;
+mod assessment;
 mod attributes;
 mod conflicts;
 mod counts;

@@ -13,8 +13,9 @@ use aws_sdk_dynamodb::operation::put_item::PutItemError;
 use aws_sdk_dynamodb::types::{AttributeValue, ReturnValuesOnConditionCheckFailure};
 use aws_sdk_sqs::types::Message;
 use lambda_idempotency::internal::Moment;
-use lambda_idempotency::{Delivery, Preview, Retention};
+use lambda_idempotency::{Delivery, Retention};
 
+use super::assessment::Assessment;
 use super::conflicts::is_open;
 use crate::failure::{Failure, cannot};
 use crate::output::tell;
@@ -41,15 +42,15 @@ pub(super) struct Note {
 impl Note {
     /// Returns `None` if the message has no key, or if its record would make the function reject
     /// it. A done message does get a note, because it can run again after `forget`.
-    pub(super) fn new(message: &Message, preview: &Preview) -> Option<Self> {
-        if !is_open(preview) && !preview.is_done {
+    pub(super) fn new(message: &Message, assessment: &Assessment) -> Option<Self> {
+        if !is_open(assessment) && !assessment.is_done {
             return None;
         }
-        let record_id = preview.record_id.as_ref()?;
+        let record_id = assessment.record_id.as_ref()?;
         Some(Self {
             id: Delivery::identity_value(NOTE, record_id),
             message: message.message_id.clone()?,
-            fingerprint: preview.fingerprint.as_ref()?.as_str().to_owned(),
+            fingerprint: assessment.fingerprint.as_ref()?.as_str().to_owned(),
             body: Delivery::identity_value("sha256", message.body()?),
         })
     }

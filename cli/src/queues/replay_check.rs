@@ -9,11 +9,12 @@ use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
 use std::time::SystemTime;
 
+use lambda_idempotency::Forecast;
 use lambda_idempotency::internal::{Moment, Record, Status};
-use lambda_idempotency::{Forecast, Preview};
 use serde::Serialize;
 
 use super::address::is_fifo;
+use super::assessment::Assessment;
 use super::conflicts::{self, Conflicts, Payload};
 use super::decision::{Action, Facts, Overrides, blocks_group, decide};
 use super::doubt::Doubt;
@@ -240,11 +241,11 @@ async fn read(
             if is_own {
                 evidence.note(&message, &verdict, &judge.seen_work);
             }
-            let risks = Risks::new(&message, &verdict.preview, verdict.run.is_some(), judge);
+            let risks = Risks::new(&message, &verdict.assessment, verdict.run.is_some(), judge);
             let facts = Facts::new(&verdict, &risks, judge, is_fifo_queue);
             let steps_without_result = Unsettled::from_verdict(&verdict);
             let Verdict {
-                preview,
+                assessment,
                 doubt,
                 moved_rival,
                 run,
@@ -254,8 +255,8 @@ async fn read(
             let (forecast, reason) = match &doubt {
                 Some(doubt) => (UNCHECKED, Some(doubt.in_json())),
                 None => (
-                    verdict_label(&preview),
-                    reason(&preview, judge.loses_key(&message)),
+                    verdict_label(&assessment),
+                    reason(&assessment, judge.loses_key(&message)),
                 ),
             };
             let summary = |doubt: Doubt| doubt.topic().after(&doubt.summary());
@@ -267,15 +268,15 @@ async fn read(
                 facts: Some(facts),
                 group: ordered_group(&message, is_fifo_queue),
                 remark: doubt.map(summary).or_else(|| reason.clone()),
-                is_completed: preview
+                is_completed: assessment
                     .record
                     .as_ref()
                     .is_some_and(|record| record.status == Status::Completed),
                 is_presumed: source.is_presumed(&message),
                 message_id: message.message_id.unwrap_or_default(),
-                record_id: preview.record_id.as_deref().map(str::to_owned),
+                record_id: assessment.record_id.as_deref().map(str::to_owned),
                 forecast,
-                moved_rival: if conflicts::is_open(&preview) {
+                moved_rival: if conflicts::is_open(&assessment) {
                     moved_rival
                 } else {
                     None
@@ -285,7 +286,7 @@ async fn read(
             };
             if !is_own {
                 line.doubt_source();
-            } else if forecast != UNCHECKED && is_key_only(&preview) {
+            } else if forecast != UNCHECKED && is_key_only(&assessment) {
                 line.add_reason(&Topic::KeyOnly.after(KEY_ONLY));
             }
             if is_own && let Some(run) = run {
@@ -345,14 +346,16 @@ fn add_actions(lines: &mut [Line], conflicts: &Conflicts) {
 }
 
 /// Returns the verdict that starts a message's line.
-fn verdict_label(preview: &Preview) -> &'static str {
-    match preview.forecast {
-        Forecast::Run if preview.is_done => State::DoneAndExpired.as_str(),
-        Forecast::Run if preview.repeats_work => State::Expired.as_str(),
-        Forecast::Run if overtakes(preview) => CONFLICT,
+fn verdict_label(assessment: &Assessment) -> &'static str {
+    match assessment.forecast {
+        Forecast::Run if assessment.is_done => State::DoneAndExpired.as_str(),
+        Forecast::Run if assessment.repeats_work => State::Expired.as_str(),
+        Forecast::Run if overtakes(assessment) => CONFLICT,
         Forecast::Run => RUN,
-        Forecast::Duplicate if preview.is_parked => State::Parked.as_str(),
-        Forecast::Duplicate if preview.is_done_with_another_payload => "done with another payload",
+        Forecast::Duplicate if assessment.is_parked => State::Parked.as_str(),
+        Forecast::Duplicate if assessment.is_done_with_another_payload => {
+            "done with another payload"
+        }
         Forecast::Duplicate => "done",
         Forecast::InProgress(_) => State::InProgress.as_str(),
         Forecast::Skip => "skip",
@@ -360,26 +363,30 @@ fn verdict_label(preview: &Preview) -> &'static str {
     }
 }
 
-fn reason(preview: &Preview, loses_key: bool) -> Option<String> {
-    Some(match (&preview.forecast, preview.steps) {
-        (Forecast::Fail(error), _) => match &preview.record {
+fn reason(assessment: &Assessment, loses_key: bool) -> Option<String> {
+    Some(match (&assessment.forecast, assessment.steps) {
+        (Forecast::Fail(error), _) => match &assessment.record {
             Some(record) => format!("{}: {error}", work(record)),
             None => error.to_string(),
         },
-        (Forecast::Duplicate, _) if preview.is_done_with_another_payload => {
+        (Forecast::Duplicate, _) if assessment.is_done_with_another_payload => {
             Topic::BodyDiffers.after("the function would delete it as a duplicate")
         }
-        _ if preview.is_parked => Topic::Parked.after("its key belongs to a parked stream record"),
-        _ if preview.repeats_work => {
+        _ if assessment.is_parked => {
+            Topic::Parked.after("its key belongs to a parked stream record")
+        }
+        _ if assessment.repeats_work => {
             Topic::Expired.after("a redrive can repeat the work that was done under its key")
         }
-        _ if overtakes(preview) => Topic::KeyInUse.after(OVERTAKES),
-        (Forecast::Run, _) if loses_key && preview.has_record => Topic::NoRoom.after(LOSES_STEPS),
+        _ if overtakes(assessment) => Topic::KeyInUse.after(OVERTAKES),
+        (Forecast::Run, _) if loses_key && assessment.has_record => {
+            Topic::NoRoom.after(LOSES_STEPS)
+        }
         (Forecast::Run, _) if loses_key => Topic::NoRoom.after(LOSES_KEY),
-        _ if outlives_steps(preview) => Topic::Expired.after("its steps expire within an hour"),
+        _ if outlives_steps(assessment) => Topic::Expired.after("its steps expire within an hour"),
         (_, 0) | (Forecast::Duplicate, _) => return None,
         _ if loses_key => Topic::NoRoom.after(LOSES_STEPS),
-        _ if preview
+        _ if assessment
             .record
             .iter()
             .flat_map(calls)

@@ -2,8 +2,9 @@
 //! output has to name each of them.
 
 use aws_sdk_sqs::types::Message;
-use lambda_idempotency::{Forecast, Preview};
+use lambda_idempotency::Forecast;
 
+use super::assessment::Assessment;
 use super::forecast::{is_key_only, outlives_steps};
 use super::identity;
 use super::judge::Judge;
@@ -29,15 +30,20 @@ pub(super) struct Risks {
 }
 
 impl Risks {
-    pub(super) fn new(message: &Message, preview: &Preview, has_run: bool, judge: &Judge) -> Self {
-        let has_no_key = preview.record_id.is_none();
-        let loses_record = (preview.has_record || has_no_key) && judge.loses_key(message);
+    pub(super) fn new(
+        message: &Message,
+        assessment: &Assessment,
+        has_run: bool,
+        judge: &Judge,
+    ) -> Self {
+        let has_no_key = assessment.record_id.is_none();
+        let loses_record = (assessment.has_record || has_no_key) && judge.loses_key(message);
         Self {
             loses_record,
-            repeats: preview.repeats_work || outlives_steps(preview) || loses_record,
+            repeats: assessment.repeats_work || outlives_steps(assessment) || loses_record,
             has_no_key,
-            would_run: matches!(preview.forecast, Forecast::Run),
-            is_key_only: is_key_only(preview),
+            would_run: matches!(assessment.forecast, Forecast::Run),
+            is_key_only: is_key_only(assessment),
             reuses_run: has_run && !judge.uses_identity,
             has_no_room: judge.marked(message).filter(identity::fits).is_none(),
             has_own_key: judge.uses_identity,

@@ -10,9 +10,10 @@ use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::Client;
 use futures_util::future::try_join_all;
+use lambda_idempotency::Forecast;
 use lambda_idempotency::internal::{Moment, Record, Status};
-use lambda_idempotency::{Forecast, Preview};
 
+use super::assessment::Assessment;
 use crate::failure::Failure;
 use crate::output::tell;
 use crate::record_id::RecordId;
@@ -58,8 +59,8 @@ impl SeenWork {
     }
 
     /// Returns whether the message has or had a record with work.
-    pub(super) fn has(&self, preview: &Preview) -> bool {
-        let id = preview.record_id.as_deref().map(RecordId::parse);
+    pub(super) fn has(&self, assessment: &Assessment) -> bool {
+        let id = assessment.record_id.as_deref().map(RecordId::parse);
         id.is_some_and(|id| matches!(self.known.borrow().get(&id), Some(Some(_))))
     }
 
@@ -68,45 +69,49 @@ impl SeenWork {
         self.warnings.borrow().is_empty()
     }
 
-    /// Sets `repeats_work` on each preview whose key had work that its record no longer shows,
+    /// Sets `repeats_work` for each message whose key had work that its record no longer shows,
     /// because the record was deleted or created anew. An earlier read or the note of an earlier
     /// redrive tells of that work. It also stores the notes that later commands need.
     pub(super) async fn compare(
         &self,
-        previews: &mut [Preview],
+        assessments: &mut [Assessment],
         runs: &[Option<Record>],
     ) -> Result<(), Failure> {
-        let each = previews.iter_mut().zip(runs).map(async |(preview, run)| {
-            let Some(id) = preview.record_id.as_deref().map(RecordId::parse) else {
-                return Ok(());
-            };
-            let may_run = !matches!(preview.forecast, Forecast::Duplicate);
-            // A moved message can wait in its queue, and then as a dead letter again.
-            let max_wait = MAX_QUEUE_RETENTION * if may_run || self.moves_all { 2 } else { 1 };
-            let horizon = Moment::at(SystemTime::now() + max_wait).seconds;
-            let needs_storing = |note: &EndNote| self.leaves_notes.get() && note.end <= horizon;
-            let run = id.run().map(|id| (id, run));
-            for (id, record) in [(id, &preview.record)].into_iter().chain(run) {
-                let record = record.as_ref().filter(|record| has_work(record));
-                let own = record.map(EndNote::from_record);
-                let is_completed = record.is_some_and(|record| record.status == Status::Completed);
-                let needs_note = own.as_ref().is_some_and(needs_storing);
-                let earlier = if (may_run && !is_completed) || needs_note {
-                    self.look_up(&id).await?
-                } else {
-                    None
+        let each = assessments
+            .iter_mut()
+            .zip(runs)
+            .map(async |(assessment, run)| {
+                let Some(id) = assessment.record_id.as_deref().map(RecordId::parse) else {
+                    return Ok(());
                 };
-                let earlier = earlier.filter(|note| note.knows_more_than(record));
-                preview.repeats_work |= may_run && !is_completed && earlier.is_some();
-                if let Some(note) = earlier.or(own) {
-                    (self.known.borrow_mut()).insert(id.clone(), Some(note.clone()));
-                    if needs_storing(&note) {
-                        self.store(id, note).await?;
+                let may_run = !matches!(assessment.forecast, Forecast::Duplicate);
+                // A moved message can wait in its queue, and then as a dead letter again.
+                let max_wait = MAX_QUEUE_RETENTION * if may_run || self.moves_all { 2 } else { 1 };
+                let horizon = Moment::at(SystemTime::now() + max_wait).seconds;
+                let needs_storing = |note: &EndNote| self.leaves_notes.get() && note.end <= horizon;
+                let run = id.run().map(|id| (id, run));
+                for (id, record) in [(id, &assessment.record)].into_iter().chain(run) {
+                    let record = record.as_ref().filter(|record| has_work(record));
+                    let own = record.map(EndNote::from_record);
+                    let is_completed =
+                        record.is_some_and(|record| record.status == Status::Completed);
+                    let needs_note = own.as_ref().is_some_and(needs_storing);
+                    let earlier = if (may_run && !is_completed) || needs_note {
+                        self.look_up(&id).await?
+                    } else {
+                        None
+                    };
+                    let earlier = earlier.filter(|note| note.knows_more_than(record));
+                    assessment.repeats_work |= may_run && !is_completed && earlier.is_some();
+                    if let Some(note) = earlier.or(own) {
+                        (self.known.borrow_mut()).insert(id.clone(), Some(note.clone()));
+                        if needs_storing(&note) {
+                            self.store(id, note).await?;
+                        }
                     }
                 }
-            }
-            Ok(())
-        });
+                Ok(())
+            });
         try_join_all(each).await.map(drop)
     }
 

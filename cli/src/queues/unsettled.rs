@@ -32,11 +32,11 @@ struct Begun {
 impl Unsettled {
     /// Looks at the message's own record, and at those of its `run`s.
     pub(super) fn from_verdict(verdict: &Verdict) -> Self {
-        let Some(id) = verdict.preview.record_id.as_deref().map(RecordId::parse) else {
+        let Some(id) = verdict.assessment.record_id.as_deref().map(RecordId::parse) else {
             return Self::default();
         };
         let run_id = id.run();
-        let own = verdict.preview.record.iter().map(|record| (&id, record));
+        let own = verdict.assessment.record.iter().map(|record| (&id, record));
         let noted = verdict.noted_runs.iter().map(|(id, run)| (id, run));
         let records = own.chain(run_id.iter().zip(&verdict.run)).chain(noted);
         let steps = records

@@ -187,9 +187,9 @@ impl<'a> Mover<'a> {
         let verdicts = self.judge.judge(&messages, arn).await?;
         let mut own = Vec::new();
         for (message, verdict) in messages.iter().zip(verdicts) {
-            let preview = &verdict.preview;
+            let assessment = &verdict.assessment;
             verdict.note_payloads(message, &mut self.conflicts);
-            if preview.record_id.is_none() {
+            if assessment.record_id.is_none() {
                 self.keyless.insert(id(message));
             }
             if self.source.origin(message) == Origin::Own {
@@ -262,8 +262,8 @@ impl<'a> Mover<'a> {
 
     /// Returns whether a message stays because of [`decide`], and counts it if so.
     fn keeps(&mut self, message: &Message, verdict: Verdict, is_fifo_queue: bool) -> bool {
-        let preview = &verdict.preview;
-        let risks = Risks::new(message, preview, verdict.run.is_some(), self.judge);
+        let assessment = &verdict.assessment;
+        let risks = Risks::new(message, assessment, verdict.run.is_some(), self.judge);
         let mut facts = Facts::new(&verdict, &risks, self.judge, is_fifo_queue);
         if !verdict.has_unread_key {
             facts.rival = self.conflicts.rival(verdict.payload.as_ref());
@@ -271,10 +271,10 @@ impl<'a> Mover<'a> {
         let overrides = Overrides::new(self.arguments, message);
         let action = decide(&facts, &overrides);
 
-        if is_key_only(preview) && !preview.repeats_work {
+        if is_key_only(assessment) && !assessment.repeats_work {
             self.counts.key_only.push(id(message));
         }
-        self.counts.unreadable += usize::from(preview.record_id.is_none());
+        self.counts.unreadable += usize::from(assessment.record_id.is_none());
         let unsettled = Unsettled::from_verdict(&verdict);
         if !unsettled.is_empty() {
             self.counts
