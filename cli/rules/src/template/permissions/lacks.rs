@@ -31,7 +31,7 @@ impl<'a> Target<'a> {
         let expression = if arn == name {
             written.clone()
         } else {
-            arn_of_table(written)
+            table_arn(written)
         };
         let resource = scene.target(&TABLE, written).ok();
         Self::new(&TABLE, arn, resource, written, expression)
@@ -39,7 +39,8 @@ impl<'a> Target<'a> {
 
     /// Returns the queue whose ARN the template writes in this way.
     pub(super) fn queue(scene: &Scene<'a>, written: &Value) -> Self {
-        let (arn, resource) = (scene.spell(written), scene.target(&QUEUE, written).ok());
+        let arn = scene.spell(written);
+        let resource = scene.target(&QUEUE, written).ok();
         Self::new(&QUEUE, arn, resource, written, written.clone())
     }
 
@@ -54,8 +55,8 @@ impl<'a> Target<'a> {
         // its own table would then fail each deployment that does not create that table.
         let is_chosen = matches!(intrinsic(written), Some(("Fn::If", _)));
         let expression = match resource {
-            Some(one) if one.condition.is_none() || !is_chosen => {
-                json!({"Fn::GetAtt": format!("{}.Arn", one.id)})
+            Some(resource) if resource.condition.is_none() || !is_chosen => {
+                json!({"Fn::GetAtt": format!("{}.Arn", resource.id)})
             }
             _ => expression,
         };
@@ -79,7 +80,7 @@ impl<'a> Target<'a> {
 }
 
 /// Returns the ARN of the table with this name, in the Region and the account of the stack.
-fn arn_of_table(name: &Value) -> Value {
+fn table_arn(name: &Value) -> Value {
     let start = TABLE.arn_in(
         ["${AWS::Partition}", "${AWS::Region}", "${AWS::AccountId}"],
         "",
@@ -96,7 +97,7 @@ fn arn_of_table(name: &Value) -> Value {
 pub(super) fn lacks(role: &Role<'_>, actions: &[&str], target: &Target<'_>) -> Vec<Read<Lack>> {
     let scene = role.policies.scene;
     let name = match target.resource {
-        Some(one) => one.id.to_owned(),
+        Some(resource) => resource.id.to_owned(),
         None => scene.shown(target.kind.name_in(&target.arn)),
     };
     let decisions = role.decide(actions, &target.arn, target.resource);
@@ -107,7 +108,7 @@ pub(super) fn lacks(role: &Role<'_>, actions: &[&str], target: &Target<'_>) -> V
     let refused = actions
         .iter()
         .zip(decisions)
-        .filter(|(_, one)| *one != Ok(Decision::Allowed));
+        .filter(|(_, decision)| *decision != Ok(Decision::Allowed));
     refused
         .map(|(&action, decision)| match decision {
             Err(why) if !completes_statement(action) => Err(why),

@@ -45,7 +45,7 @@ pub(super) fn read(
     function: Resource<'_>,
     queue: Option<&Value>,
 ) -> Permissions {
-    let role = Role::of(scene, function);
+    let role = Role::new(scene, function);
     let records = tables::records(scene, function);
     let table = records.map(|named| named.map(|named| Target::table(scene, &named)));
     let mut missing = match &table {
@@ -57,10 +57,14 @@ pub(super) fn read(
         missing.extend(lacks(&role, &QUEUE_ACTIONS, &Target::queue(scene, queue)));
     }
     let arn = table.map(|table| table.map(|table| table.arn));
-    let written = role.policies.statements.iter().filter(|one| !one.is_given);
+    let written = role
+        .policies
+        .statements
+        .iter()
+        .filter(|statement| !statement.is_given);
     let (found, unread): (Vec<_>, Vec<_>) = written
-        .map(|one| excess(scene, one, arn.as_ref()))
-        .filter(|one| !one.as_ref().is_ok_and(Vec::is_empty))
+        .map(|statement| excess(scene, statement, arn.as_ref()))
+        .filter(|phrases| !phrases.as_ref().is_ok_and(Vec::is_empty))
         .partition(Result::is_ok);
     let excess: Read<Vec<_>> = if found.is_empty() { unread } else { found }
         .into_iter()
@@ -79,15 +83,17 @@ pub(super) fn allows(
     table: &Value,
 ) -> Read<bool> {
     let arn = scene.arn(&TABLE, &scene.spell(table));
-    is_allowed(Role::of(scene, function).decide(&[action], &arn, scene.target(&TABLE, table).ok()))
+    is_allowed(Role::new(scene, function).decide(&[action], &arn, scene.target(&TABLE, table).ok()))
 }
 
 /// Returns whether the function's role has the [signs](Outbox::SIGNS) of a sender. SAM's policy
 /// templates do not count as such a sign.
 pub(super) fn has_outbox_signs(scene: &Scene<'_>, function: Resource<'_>, table: &Value) -> bool {
     let [needed, unneeded] = Outbox::SIGNS;
-    let mut role = Role::of(scene, function);
-    role.policies.statements.retain(|one| !one.is_given);
+    let mut role = Role::new(scene, function);
+    role.policies
+        .statements
+        .retain(|statement| !statement.is_given);
     let arn = scene.arn(&TABLE, &scene.spell(table));
     is_allowed(role.decide(&[needed], &arn, scene.target(&TABLE, table).ok())) == Ok(true)
         && allows(scene, function, unneeded, table) == Ok(false)
@@ -100,7 +106,7 @@ pub(super) fn may_send_to(
     queue: Resource<'_>,
 ) -> Read<bool> {
     let arn = scene.arn(&QUEUE, &scene.name(&QUEUE, queue));
-    is_allowed(Role::of(scene, function).decide(&[Outbox::SEND], &arn, Some(queue)))
+    is_allowed(Role::new(scene, function).decide(&[Outbox::SEND], &arn, Some(queue)))
 }
 
 /// Returns those of these actions that the function's role lacks on the table that a value names.
@@ -111,7 +117,7 @@ pub(super) fn lacks_on_table(
     table: &Value,
 ) -> Vec<Read<Lack>> {
     let table = Target::table(scene, table);
-    lacks(&Role::of(scene, function), actions, &table)
+    lacks(&Role::new(scene, function), actions, &table)
 }
 
 /// Returns the action for sending, if the function's role lacks it on a queue.
@@ -121,7 +127,7 @@ pub(super) fn lacks_on_queue(
     queue: Resource<'_>,
 ) -> Vec<Read<Lack>> {
     let queue = Target::queue(scene, &json!({"Fn::GetAtt": [queue.id, "Arn"]}));
-    lacks(&Role::of(scene, function), &[Outbox::SEND], &queue)
+    lacks(&Role::new(scene, function), &[Outbox::SEND], &queue)
 }
 
 /// Returns the queues in a role's statements about sending.
@@ -131,8 +137,8 @@ fn queues(role: &Role<'_>) -> Vec<Value> {
     role.policies
         .statements
         .iter()
-        .filter(|one| scene.spell_all(&one.body["Action"]).iter().any(sends))
-        .flat_map(|one| scene.list(&one.body, &["Resource"]))
+        .filter(|statement| scene.spell_all(&statement.body["Action"]).iter().any(sends))
+        .flat_map(|statement| scene.list(&statement.body, &["Resource"]))
         .filter(|arn| {
             scene
                 .spell(arn)
@@ -145,7 +151,7 @@ fn queues(role: &Role<'_>) -> Vec<Value> {
 
 /// Returns whether the function's role names a queue of another stack to send to.
 pub(super) fn sends_elsewhere(scene: &Scene<'_>, function: Resource<'_>) -> bool {
-    queues(&Role::of(scene, function))
+    queues(&Role::new(scene, function))
         .iter()
         .any(|queue| scene.target(&QUEUE, queue).is_err() && !scene.spell(queue).contains('*'))
 }
@@ -159,7 +165,8 @@ pub(super) fn may_send_alike(
     sender: Resource<'_>,
     has_other_use: impl Fn(&Value) -> bool,
 ) -> Read<bool> {
-    let (own, theirs) = (Role::of(scene, relay), Role::of(scene, sender));
+    let own = Role::new(scene, relay);
+    let theirs = Role::new(scene, sender);
     let may = |role: &Role<'_>, queue: &Value| {
         is_allowed(role.decide(
             &[Outbox::SEND],
@@ -185,7 +192,9 @@ pub(super) fn may_send_alike(
              it needs that if the outbox sends there",
             relay.id,
             Outbox::SEND,
-            scene.target(&QUEUE, &queue).map_or(&*name, |one| one.id)
+            scene
+                .target(&QUEUE, &queue)
+                .map_or(&*name, |queue| queue.id)
         )))
     })
 }
@@ -202,11 +211,11 @@ pub(super) fn may_invoke(
         arn if arn.is_empty() => scene.arn(&FUNCTION, &scene.name(&FUNCTION, function)),
         arn => arn,
     };
-    let grants = |one: Resource<'_>| {
-        let text = |name| scene.spell_at(one.properties, &[name]);
-        if one.kind == CONNECTOR {
-            return one.properties["Source"]["Id"] == schedule.id
-                && items(&one.properties["Destination"])
+    let grants = |permission: Resource<'_>| {
+        let text = |name| scene.spell_at(permission.properties, &[name]);
+        if permission.kind == CONNECTOR {
+            return permission.properties["Source"]["Id"] == schedule.id
+                && items(&permission.properties["Destination"])
                     .iter()
                     .any(|end| end["Id"] == function.id);
         }
@@ -221,10 +230,10 @@ pub(super) fn may_invoke(
         Value::Null => scene
             .document
             .resources(&["AWS::Lambda::Permission", CONNECTOR])
-            .any(|one| scene.trial(|| grants(one)) && scene.exists(one)),
+            .any(|permission| scene.trial(|| grants(permission)) && scene.exists(permission)),
         role => {
             let properties = &json!({"Role": role});
-            let role = Role::of(
+            let role = Role::new(
                 scene,
                 Resource {
                     properties,
@@ -243,7 +252,7 @@ pub(super) fn may_invoke(
 fn is_allowed(decisions: Vec<Read<Decision>>) -> Read<bool> {
     all(decisions
         .into_iter()
-        .map(|one| Ok(one? == Decision::Allowed)))
+        .map(|decision| Ok(decision? == Decision::Allowed)))
 }
 
 /// Describes the permissions of a statement that are wider than needed. `table` is the ARN of the
@@ -264,10 +273,12 @@ fn excess(
             scene.shown(&list("NotAction").join(", "))
         ));
     }
-    let is_on_everything = scene.has_item(&statement.body["Resource"], &|one| Ok(one == "*"))
-        == Ok(true)
-        || !list("NotResource").is_empty();
-    let (mut wildcards, mut on_everything, mut unused) = (Vec::new(), Vec::new(), Vec::new());
+    let is_on_everything =
+        scene.has_item(&statement.body["Resource"], &|resource| Ok(resource == "*")) == Ok(true)
+            || !list("NotResource").is_empty();
+    let mut wildcards = Vec::new();
+    let mut on_everything = Vec::new();
+    let mut unused = Vec::new();
     for action in list("Action") {
         scene.known(&action)?;
         let mut used = TABLE_ACTIONS
@@ -276,10 +287,12 @@ fn excess(
         if action.contains('*') {
             wildcards.push(action);
         } else if is_on_everything {
-            if !WITHOUT_RESOURCES.iter().any(|one| action.starts_with(one))
+            if !WITHOUT_RESOURCES
+                .iter()
+                .any(|prefix| action.starts_with(prefix))
                 && !FOR_A_VPC
                     .iter()
-                    .any(|one| one.eq_ignore_ascii_case(&action))
+                    .any(|known| known.eq_ignore_ascii_case(&action))
             {
                 on_everything.push(action);
             }
@@ -291,7 +304,7 @@ fn excess(
             unused.push(action);
         }
     }
-    for (actions, what) in [
+    for (actions, scope) in [
         (wildcards, ""),
         (on_everything, " on everything"),
         (
@@ -300,7 +313,7 @@ fn excess(
         ),
     ] {
         if !actions.is_empty() {
-            found.push(format!("may do {}{what}", actions.join(", ")));
+            found.push(format!("may do {}{scope}", actions.join(", ")));
         }
     }
     if found.is_empty() || !statement.exists(scene)? {
@@ -311,7 +324,7 @@ fn excess(
 
 /// Returns the other tables of the template to which the function certainly may not write.
 pub(super) fn closed_tables<'a>(scene: &Scene<'a>, function: Resource<'_>) -> Vec<&'a str> {
-    let role = Role::of(scene, function);
+    let role = Role::new(scene, function);
     let records =
         tables::named_table(scene, function).and_then(|named| scene.target(&TABLE, &named));
     let is_closed = |table: &Resource<'_>| {
@@ -322,11 +335,11 @@ pub(super) fn closed_tables<'a>(scene: &Scene<'a>, function: Resource<'_>) -> Ve
         );
         decisions
             .into_iter()
-            .all(|one| one.is_ok_and(|one| one != Decision::Allowed))
+            .all(|decision| decision.is_ok_and(|decision| decision != Decision::Allowed))
     };
     let tables = scene.document.resources(TABLE.types);
     let others = tables.filter(|table| {
-        scene.exists(*table) && !records.as_ref().is_ok_and(|one| one.id == table.id)
+        scene.exists(*table) && !records.as_ref().is_ok_and(|records| records.id == table.id)
     });
     others.filter(is_closed).map(|table| table.id).collect()
 }

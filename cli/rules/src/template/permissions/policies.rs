@@ -105,7 +105,7 @@ impl Statement {
                 "aws:SecureTransport" if operator.starts_with("Bool") => any(scene
                     .list(value, &[])
                     .iter()
-                    .map(|one| scene.flag(one, &[]))),
+                    .map(|value| scene.flag(value, &[]))),
                 _ => Err(Unread(format!(
                     "a statement about {action} has a Condition on {key}"
                 ))),
@@ -134,7 +134,7 @@ impl<'a> Policies<'a> {
     /// Returns whether a statement with this effect applies to a call.
     pub(super) fn decide(&self, effect: &str, action: &str, arn: &str) -> Read<bool> {
         let statements = self.statements.iter();
-        any(statements.map(|one| one.applies(self.scene, effect, action, arn)))
+        any(statements.map(|statement| statement.applies(self.scene, effect, action, arn)))
     }
 
     pub(super) fn allow(&mut self, actions: &[&str], arn: &Value, guards: &Guards) {
@@ -211,9 +211,9 @@ impl<'a> Policies<'a> {
         let text = self.scene.spell(policy);
         let name = MANAGED_POLICY.name_in(&text);
         // SAM takes a policy of AWS by its name alone.
-        let is_of_aws = text.contains(":iam::aws:policy/")
+        let is_aws_managed = text.contains(":iam::aws:policy/")
             || (policy.is_string() && name == text && self.scene.known(name).is_ok());
-        if !is_of_aws {
+        if !is_aws_managed {
             return match self.scene.target(&MANAGED_POLICY, policy) {
                 // A document that names its own policy would be read forever.
                 Ok(found) if self.open.iter().any(|id| id == found.id) => {}

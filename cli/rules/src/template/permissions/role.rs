@@ -32,12 +32,12 @@ pub(super) enum Decision {
 }
 
 impl<'a> Role<'a> {
-    pub(super) fn of(scene: &'a Scene<'a>, function: Resource<'a>) -> Self {
+    pub(super) fn new(scene: &'a Scene<'a>, function: Resource<'a>) -> Self {
         let reference = reference(scene, function);
         // SAM makes a role under this name, and other functions may use it, too.
         let id = resource_id(&reference);
         let maker = id.and_then(|id| scene.document.resource(id.strip_suffix("Role")?));
-        let maker = maker.filter(|one| one.kind == SAM_FUNCTION && !has_role(scene, *one));
+        let maker = maker.filter(|maker| maker.kind == SAM_FUNCTION && !has_role(scene, *maker));
         let mut role = Self {
             name: ROLE.name_in(&scene.spell(&reference)).to_owned(),
             policies: Policies::new(scene),
@@ -51,7 +51,8 @@ impl<'a> Role<'a> {
         }
         for policy in scene.document.resources(ATTACHED) {
             if ["Roles", "RoleName"].iter().any(|name| {
-                scene.has_item(&policy.properties[name], &|one| Ok(one == role.name)) == Ok(true)
+                scene.has_item(&policy.properties[name], &|listed| Ok(listed == role.name))
+                    == Ok(true)
             }) {
                 role.policies.add(policy.properties, &guards(policy));
             }
@@ -64,7 +65,8 @@ impl<'a> Role<'a> {
 
     /// Adds the policies of a role, or of a function whose role SAM makes.
     fn add_own(&mut self, holder: Resource<'_>) {
-        let (scene, always) = (self.policies.scene, Guards::new());
+        let scene = self.policies.scene;
+        let always = Guards::new();
         for name in ["Policies", "ManagedPolicyArns"] {
             self.policies
                 .add(&scene.at(holder.properties, &[name]), &always);
@@ -86,9 +88,9 @@ impl<'a> Role<'a> {
             .as_str()
             .and_then(|id| scene.document.resource(id))
         {
-            Some(one) => {
-                one.id == function.id
-                    || ROLE.name_in(&scene.spell(&one.properties["Role"])) == self.name
+            Some(resource) => {
+                resource.id == function.id
+                    || ROLE.name_in(&scene.spell(&resource.properties["Role"])) == self.name
             }
             None => scene.spell(&end["RoleName"]) == self.name,
         };
@@ -108,7 +110,7 @@ impl<'a> Role<'a> {
                 .as_str()
                 .and_then(|id| scene.document.resource(id));
             let kind = resource
-                .map(|one| one.kind)
+                .map(|resource| resource.kind)
                 .or(other["Type"].as_str())
                 .unwrap_or_default();
             for permission in scene.spell_all(&connector.properties["Permissions"]) {
@@ -124,7 +126,7 @@ impl<'a> Role<'a> {
     }
 
     /// Returns the statements about this role in the policy of a queue or a table.
-    fn of_resource(&self, arn: &str, resource: Option<Resource<'_>>) -> Policies<'a> {
+    fn resource_policies(&self, arn: &str, resource: Option<Resource<'_>>) -> Policies<'a> {
         let scene = self.policies.scene;
         let mut policies = Policies::new(scene);
         if let Some(table) = resource {
@@ -156,21 +158,21 @@ impl<'a> Role<'a> {
                 || (who.ends_with(":root")
                     && scene.covers(&format!("arn:*:iam::{account}:root"), who) != Ok(false))
         };
-        policies.statements.retain(|one| {
+        policies.statements.retain(|statement| {
             // An `Allow` for an account leaves the decision to the role's policies.
             let is_role = |who: &String| {
                 who == "*"
                     || ROLE.name_in(who) == self.name
-                    || (is_account(who) && one.body["Effect"] == "Deny")
+                    || (is_account(who) && statement.body["Effect"] == "Deny")
             };
             let names = |principal: &Value| {
                 principal == "*" || scene.spell_all(&principal["AWS"]).iter().any(is_role)
             };
-            one.is_read.is_err()
-                || one
-                    .body
-                    .get("NotPrincipal")
-                    .map_or_else(|| names(&one.body["Principal"]), |others| !names(others))
+            statement.is_read.is_err()
+                || statement.body.get("NotPrincipal").map_or_else(
+                    || names(&statement.body["Principal"]),
+                    |others| !names(others),
+                )
         });
         policies
     }
@@ -183,21 +185,24 @@ impl<'a> Role<'a> {
         arn: &str,
         resource: Option<Resource<'_>>,
     ) -> Vec<Read<Decision>> {
-        let of_resource = self.of_resource(arn, resource);
-        let granting = [&self.policies, &of_resource];
+        let resource_policies = self.resource_policies(arn, resource);
+        let granting = [&self.policies, &resource_policies];
         let decide = |action: &&str| {
             let is_denied = any(granting
                 .into_iter()
                 .chain(&self.boundary)
-                .map(|one| one.decide("Deny", action, arn)));
+                .map(|policies| policies.decide("Deny", action, arn)));
             let is_within = all(self
                 .boundary
                 .iter()
-                .map(|one| one.decide("Allow", action, arn)));
+                .map(|policies| policies.decide("Allow", action, arn)));
             if is_denied == Ok(true) || is_within == Ok(false) {
                 return Ok(Decision::Denied);
             }
-            if !any(granting.iter().map(|one| one.decide("Allow", action, arn)))? {
+            if !any(granting
+                .iter()
+                .map(|policies| policies.decide("Allow", action, arn)))?
+            {
                 return Ok(Decision::NotAllowed);
             }
             is_denied.and(is_within).map(|_| Decision::Allowed)
@@ -214,14 +219,16 @@ impl<'a> Role<'a> {
         arn: &str,
         resource: Option<Resource<'_>>,
     ) -> bool {
-        let (scene, of_resource) = (self.policies.scene, self.of_resource(arn, resource));
+        let scene = self.policies.scene;
+        let resource_policies = self.resource_policies(arn, resource);
         let mut grants = (self.policies.statements.iter())
-            .chain(&of_resource.statements)
-            .filter(|one| one.applies(scene, "Allow", action, arn) != Ok(false))
+            .chain(&resource_policies.statements)
+            .filter(|statement| statement.applies(scene, "Allow", action, arn) != Ok(false))
             .peekable();
         grants.peek().is_some()
-            && grants.all(|one| {
-                one.is_about(scene, arn).is_err() && one.allows_unconditionally(scene, action)
+            && grants.all(|statement| {
+                statement.is_about(scene, arn).is_err()
+                    && statement.allows_unconditionally(scene, action)
             })
     }
 }
@@ -248,8 +255,8 @@ fn reference(scene: &Scene<'_>, function: Resource<'_>) -> Value {
 
 /// Returns whether another function has this one's role, however it is spelled.
 pub(crate) fn shares_role(scene: &Scene<'_>, function: Resource<'_>) -> bool {
-    let name = |one| {
-        let reference = reference(scene, one);
+    let name = |function| {
+        let reference = reference(scene, function);
         let id = scene
             .target(&ROLE, &reference)
             .map(|role| role.id)
