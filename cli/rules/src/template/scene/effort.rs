@@ -8,7 +8,7 @@ use crate::model::{Read, Unread};
 use crate::template::budget::Budget;
 
 /// The most functions, conditions and names that are evaluated inside each other.
-const MOST_LEVELS: usize = 256;
+const MAX_DEPTH: usize = 256;
 
 /// The depth and the cost so far of the expression that is being evaluated.
 #[derive(Default)]
@@ -21,10 +21,10 @@ impl Scene<'_> {
     /// Calls `read` one level deeper. Once a limit is exceeded, nothing in the template is evaluated.
     pub(super) fn deeper<T>(&self, read: impl FnOnce() -> T) -> Read<T> {
         let levels = self.effort.levels.get();
-        if levels == MOST_LEVELS {
+        if levels == MAX_DEPTH {
             self.document.exceeded.get_or_init(|| {
                 format!(
-                    "the template has a chain of more than {MOST_LEVELS} functions, conditions and names that \
+                    "the template has a chain of more than {MAX_DEPTH} functions, conditions and names that \
                      depend on each other. Shorten the chain"
                 )
             });

@@ -51,7 +51,8 @@ impl Scene<'_> {
                 parts.join(&separator).into()
             }
             "Fn::Split" => {
-                let (separator, text) = (self.spell(&argument[0]), self.spell(&argument[1]));
+                let separator = self.spell(&argument[0]);
+                let text = self.spell(&argument[1]);
                 if self.has(&text, Origin::Outside) || !matches!(&*separator, ":" | "/" | ",") {
                     self.known(&text)?;
                 }
@@ -75,8 +76,14 @@ impl Scene<'_> {
             }
             "Condition" => self.condition(&self.spell(argument))?.into(),
             "Fn::Not" => (!self.is_true(&argument[0])?).into(),
-            "Fn::And" => all(items(argument).iter().map(|one| self.is_true(one)))?.into(),
-            "Fn::Or" => any(items(argument).iter().map(|one| self.is_true(one)))?.into(),
+            "Fn::And" => all(items(argument)
+                .iter()
+                .map(|condition| self.is_true(condition)))?
+            .into(),
+            "Fn::Or" => any(items(argument)
+                .iter()
+                .map(|condition| self.is_true(condition)))?
+            .into(),
             "Fn::Equals" => self
                 .equals(&self.spell(&argument[0]), &self.spell(&argument[1]))
                 .into(),
@@ -84,7 +91,7 @@ impl Scene<'_> {
                 let text = self.spell(&argument[1]);
                 list(&argument[0])?
                     .iter()
-                    .any(|one| self.equals(&self.spell(one), &text))
+                    .any(|item| self.equals(&self.spell(item), &text))
                     .into()
             }
             _ => return Err(unread()),
@@ -152,7 +159,8 @@ impl Scene<'_> {
 
     fn substitute(&self, argument: &Value) -> Option<String> {
         let text = text_of(items(argument).first().filter(|text| !text.is_object())?);
-        let (mut result, mut rest) = (String::new(), text.as_str());
+        let mut result = String::new();
+        let mut rest = text.as_str();
         while let Some((before, after)) = rest.split_once("${") {
             let (name, after) = after.split_once('}')?;
             result += before;

@@ -26,7 +26,7 @@ use super::tree::{is_same_truth, items, members, walk};
 use crate::model::{Read, Unread};
 
 /// The maximum number of scenes that [`explore`] tries for one reading.
-const MOST_SCENES: usize = 5_000;
+const MAX_SCENES: usize = 5_000;
 
 /// A template, and the choices made so far.
 pub(super) struct Scene<'a> {
@@ -73,9 +73,10 @@ pub(super) fn explore<'a, T>(
     mut keep: impl FnMut(&Scene<'a>, T),
 ) -> Read<()> {
     let mut scripts = VecDeque::from([Vec::new()]);
-    let (mut doubt, mut is_possible) = (None, false);
+    let mut doubt = None;
+    let mut is_possible = false;
     let mut refused = BTreeMap::<Vec<usize>, BTreeSet<usize>>::new();
-    for _ in 0..MOST_SCENES {
+    for _ in 0..MAX_SCENES {
         let Some(script) = scripts.pop_front() else {
             break;
         };
@@ -99,7 +100,7 @@ pub(super) fn explore<'a, T>(
         // still be deployable with some other value. Add a scene for that.
         for (place, choice) in choices.iter().enumerate().take(met) {
             let parameter = document.parameters.get(&*choice.name);
-            if parameter.is_some_and(|one| one.has_other_values)
+            if parameter.is_some_and(|parameter| parameter.has_other_values)
                 && refusal
                     .iter()
                     .flatten()
@@ -117,7 +118,7 @@ pub(super) fn explore<'a, T>(
     }
     if !scripts.is_empty() {
         return Err(Unread(format!(
-            "its parameters allow more than the {MOST_SCENES} combinations that were checked; pass --parameter \
+            "its parameters allow more than the {MAX_SCENES} combinations that were checked; pass --parameter \
              NAME=VALUE to fix some"
         )));
     }
@@ -158,7 +159,7 @@ impl<'a> Scene<'a> {
         let mut choices = self.choices.borrow_mut();
         if let Some(made) = choices
             .iter()
-            .find(|one| one.name == name && one.equals.as_deref() == equals)
+            .find(|choice| choice.name == name && choice.equals.as_deref() == equals)
         {
             return made.taken;
         }
@@ -179,7 +180,8 @@ impl<'a> Scene<'a> {
 
     /// Returns a script for each other option of the choices that this script has left open.
     fn other_scripts(&self) -> Vec<Vec<usize>> {
-        let (choices, mut scripts) = (self.choices.borrow(), Vec::new());
+        let choices = self.choices.borrow();
+        let mut scripts = Vec::new();
         for (place, choice) in choices.iter().enumerate().skip(self.script.borrow().len()) {
             let before = choices.iter().take(place).map(|choice| choice.taken);
             scripts
@@ -193,26 +195,26 @@ impl<'a> Scene<'a> {
         let choices = self.choices.borrow();
         choices
             .iter()
-            .find(|one| one.name == name && one.taken == 1)?
+            .find(|choice| choice.name == name && choice.taken == 1)?
             .equals
             .clone()
     }
 
     /// Compares texts. If one is unknown, each answer gets its scene.
-    fn equals(&self, one: &str, other: &str) -> bool {
-        let (unknown, text) = match (self.known(one), self.known(other)) {
-            _ if one == other => return true,
+    fn equals(&self, left: &str, right: &str) -> bool {
+        let (unknown, text) = match (self.known(left), self.known(right)) {
+            _ if left == right => return true,
             // Two spellings of a boolean, such as `yes` and `true`, are equal unless one is quoted.
             // The parser does not keep quotes, so both answers are tried.
-            _ if is_same_truth(one, other) => return self.choose(one, Some(other), 2) == 1,
+            _ if is_same_truth(left, right) => return self.choose(left, Some(right), 2) == 1,
             (Ok(()), Ok(())) => return false,
-            (Ok(()), Err(_)) => (other, one),
-            (Err(_), _) => (one, other),
+            (Ok(()), Err(_)) => (right, left),
+            (Err(_), _) => (left, right),
         };
         // Each value that the template mentions is tried in a scene of its own. In this scene, the
         // parameter stands for any other value.
         let parameter = self.document.parameters.get(&*self.shown(unknown));
-        if parameter.is_some_and(|one| one.values.contains(&Some(text.to_owned()))) {
+        if parameter.is_some_and(|parameter| parameter.values.contains(&Some(text.to_owned()))) {
             return false;
         }
         match self.assumed(unknown) {
@@ -225,9 +227,9 @@ impl<'a> Scene<'a> {
     pub(super) fn description(&self) -> Option<String> {
         let choices = self.choices.borrow();
         let is_assumed = |name: &str| {
-            choices
-                .iter()
-                .any(|one| one.equals.is_some() && one.taken == 1 && self.shown(&one.name) == name)
+            choices.iter().any(|choice| {
+                choice.equals.is_some() && choice.taken == 1 && self.shown(&choice.name) == name
+            })
         };
         let describe = |choice: &Choice| {
             let name = self.shown(&choice.name);
@@ -255,7 +257,7 @@ impl<'a> Scene<'a> {
     pub(super) fn is_usual(&self) -> bool {
         self.choices.borrow().iter().all(|choice| {
             let parameter = self.document.parameters.get(&*choice.name);
-            choice.taken == 0 || parameter.is_none_or(|one| one.is_switch)
+            choice.taken == 0 || parameter.is_none_or(|parameter| parameter.is_switch)
         })
     }
 
@@ -266,7 +268,7 @@ impl<'a> Scene<'a> {
             let choices = self.choices.borrow();
             choices
                 .iter()
-                .any(|one| refers_to(rule, &self.shown(&one.name)))
+                .any(|choice| refers_to(rule, &self.shown(&choice.name)))
         };
         let mut rules: Vec<&Value> = members(&self.document.root["Rules"])
             .map(|(_, rule)| rule)
@@ -276,7 +278,9 @@ impl<'a> Scene<'a> {
             let rule = rules.remove(place);
             let condition = &rule["RuleCondition"];
             let applies = condition.is_null() || self.is_true(condition) == Ok(true);
-            let mut tests = items(&rule["Assertions"]).iter().map(|one| &one["Assert"]);
+            let mut tests = items(&rule["Assertions"])
+                .iter()
+                .map(|assertion| &assertion["Assert"]);
             if applies && let Some(test) = tests.find(|test| self.is_true(test) == Ok(false)) {
                 return Some([condition, test]);
             }
@@ -325,13 +329,13 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// Calls `read`, or fails if `what` is already being evaluated, which means that it refers to
+    /// Calls `read`, or fails if `subject` is already being evaluated, which means that it refers to
     /// itself.
-    fn within<T>(&self, what: String, read: impl FnOnce() -> T) -> Read<T> {
-        if self.open.borrow().contains(&what) {
-            return Err(Unread(format!("{what} is about itself")));
+    fn within<T>(&self, subject: String, read: impl FnOnce() -> T) -> Read<T> {
+        if self.open.borrow().contains(&subject) {
+            return Err(Unread(format!("{subject} is about itself")));
         }
-        self.open.borrow_mut().push(what);
+        self.open.borrow_mut().push(subject);
         let result = self.deeper(read);
         self.open.borrow_mut().pop();
         // Clear the cache after the outermost evaluation, because `trial` may undo the choices on

@@ -83,16 +83,16 @@ impl Kind {
         let name = match self.service {
             "lambda" => rest.map_or(text, |(_, rest)| rest).split(':').next(),
             "sqs" | "iam" if is_arn => text.rsplit([':', '/']).next(),
-            _ => rest
-                .filter(|_| is_arn)
-                .and_then(|(_, rest)| rest.split('/').next()),
+            _ if is_arn => rest.and_then(|(_, rest)| rest.split('/').next()),
+            _ => None,
         };
         name.unwrap_or(text)
     }
 
     /// Returns the ARN for a name in a partition, a Region and an account.
     pub(crate) fn arn_in(&self, [partition, region, account]: [&str; 3], name: &str) -> String {
-        let (service, prefix) = (self.service, self.prefix);
+        let service = self.service;
+        let prefix = self.prefix;
         format!("arn:{partition}:{service}:{region}:{account}:{prefix}{name}")
     }
 }
@@ -101,7 +101,7 @@ impl<'a> Scene<'a> {
     /// Returns the text that a value has in a deployment, with its unknown parts.
     pub(crate) fn spell(&self, value: &Value) -> String {
         let text = self.spell_resolved(self.resolve(value));
-        self.spend(text.len()).map(|()| text).unwrap_or_default()
+        self.spend(text.len()).map_or_default(|()| text)
     }
 
     fn spell_resolved(&self, value: Value) -> String {
@@ -202,17 +202,17 @@ impl<'a> Scene<'a> {
     }
 
     /// Returns whether two resolved names or ARNs are those of one queue.
-    pub(crate) fn is_same_queue(&self, one: &Value, other: &Value) -> bool {
+    pub(crate) fn is_same_queue(&self, left: &Value, right: &Value) -> bool {
         let id = |value: &Value| {
             let found = self.document.resource(resource_id(value)?)?;
             QUEUE.types.contains(&found.kind).then_some(found.id)
         };
         // The name of an unrelated queue stays unread, because its parameters would multiply the
         // scenes.
-        id(one)
-            .zip(id(other))
-            .is_none_or(|(one, other)| one == other)
-            && QUEUE.name_in(&self.spell(one)) == QUEUE.name_in(&self.spell(other))
+        id(left)
+            .zip(id(right))
+            .is_none_or(|(left, right)| left == right)
+            && QUEUE.name_in(&self.spell(left)) == QUEUE.name_in(&self.spell(right))
     }
 
     /// Returns the resource that a value points at.
@@ -224,7 +224,7 @@ impl<'a> Scene<'a> {
         let value = self.resolve(value);
         let direct = resource_id(&value).and_then(|id| self.document.resource(id));
         if let Some(found) =
-            direct.filter(|one| kind.types.contains(&one.kind) && self.exists(*one))
+            direct.filter(|resource| kind.types.contains(&resource.kind) && self.exists(*resource))
         {
             return Ok(found);
         }
@@ -234,16 +234,18 @@ impl<'a> Scene<'a> {
             && text.starts_with("arn:")
             && self.covers(&self.arn(kind, "*"), &text) == Ok(false);
         let mut all = self.document.resources(kind.types);
-        all.find(|one| {
-            self.trial(|| self.name(kind, *one) == kind.name_in(&text)) && self.exists(*one)
-        })
-        .filter(|_| !is_elsewhere)
-        .ok_or_else(|| {
-            let (name, noun) = (self.shown(&text), kind.noun);
-            Unread(format!(
-                "the {noun} {name:?} is not in this template; run `doctor` on the stack"
-            ))
-        })
+        let found = all.find(|resource| {
+            self.trial(|| self.name(kind, *resource) == kind.name_in(&text))
+                && self.exists(*resource)
+        });
+        if !is_elsewhere && let Some(found) = found {
+            return Ok(found);
+        }
+        let name = self.shown(&text);
+        let noun = kind.noun;
+        Err(Unread(format!(
+            "the {noun} {name:?} is not in this template; run `doctor` on the stack"
+        )))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::Scene;
 
 /// The most combinations that one trial reads.
-const MOST_READINGS: usize = 32;
+const MAX_READINGS: usize = 32;
 
 impl Scene<'_> {
     /// Calls `read` for something that rarely depends on parameters, such as whether a policy is
@@ -13,7 +13,8 @@ impl Scene<'_> {
         let made = self.choices.borrow().len();
         let lookups = self.failed_lookups.borrow().len();
         let own = self.script.take();
-        let (mut scripts, mut results) = (vec![vec![0; made]], Vec::new());
+        let mut scripts = vec![vec![0; made]];
+        let mut results = Vec::new();
         let mut do_agree = true;
         while do_agree && let Some(script) = scripts.pop() {
             self.script.replace(script);
@@ -23,9 +24,12 @@ impl Scene<'_> {
                 self.choices.borrow_mut().truncate(made);
                 self.failed_lookups.borrow_mut().truncate(lookups);
             }
-            do_agree = results.first() == results.last() && results.len() < MOST_READINGS;
+            do_agree = results.first() == results.last() && results.len() < MAX_READINGS;
         }
         self.script.replace(own);
-        results.pop().filter(|_| do_agree).unwrap_or_else(read)
+        if do_agree && let Some(result) = results.pop() {
+            return result;
+        }
+        read()
     }
 }

@@ -52,7 +52,7 @@ impl Scene<'_> {
         let mut all = self.unknowns.borrow_mut();
         let place = all
             .iter()
-            .position(|one| one.origin == origin && one.id == id);
+            .position(|unknown| unknown.origin == origin && unknown.id == id);
         let place = place.unwrap_or_else(|| {
             all.push(Unknown {
                 origin,
@@ -81,8 +81,8 @@ impl Scene<'_> {
     /// Returns whether a text has a placeholder of [`unreadable`](Self::unreadable). Two such texts
     /// can be equal although their values differ.
     pub(crate) fn has_unreadable(&self, text: &str) -> bool {
-        let mut parts = text.chars().filter_map(|one| self.behind(one));
-        parts.any(|one| one.id == one.why)
+        let mut parts = text.chars().filter_map(|c| self.behind(c));
+        parts.any(|unknown| unknown.id == unknown.why)
     }
 
     fn behind(&self, character: char) -> Option<Unknown> {
@@ -92,8 +92,8 @@ impl Scene<'_> {
 
     pub(super) fn has(&self, text: &str, origin: Origin) -> bool {
         text.chars()
-            .filter_map(|one| self.behind(one))
-            .any(|one| one.origin == origin)
+            .filter_map(|c| self.behind(c))
+            .any(|unknown| unknown.origin == origin)
     }
 
     /// Fails if a text contains a placeholder. If it has several, the error names one that the user
@@ -101,16 +101,16 @@ impl Scene<'_> {
     /// partition, the Region and the account.
     pub(crate) fn known(&self, text: &str) -> Read<()> {
         text.chars()
-            .filter_map(|one| self.behind(one))
-            .min_by_key(|one| one.origin != Origin::Outside)
-            .map_or(Ok(()), |one| Err(Unread(one.why)))
+            .filter_map(|c| self.behind(c))
+            .min_by_key(|unknown| unknown.origin != Origin::Outside)
+            .map_or(Ok(()), |unknown| Err(Unread(unknown.why)))
     }
 
     /// Returns a text with readable names in place of its placeholders.
     pub(crate) fn shown(&self, text: &str) -> String {
         let show = |character: char| match self.behind(character) {
-            Some(one) if text.len() == character.len_utf8() => one.name,
-            Some(one) => format!("${{{}}}", one.name),
+            Some(unknown) if text.len() == character.len_utf8() => unknown.name,
+            Some(unknown) => format!("${{{}}}", unknown.name),
             None => character.to_string(),
         };
         text.chars().map(show).collect()
@@ -138,13 +138,13 @@ impl Scene<'_> {
         let same = pattern
             .chars()
             .zip(text.chars())
-            .take_while(|(one, other)| one == other)
+            .take_while(|(left, right)| left == right)
             .count();
         let [pattern, text] =
             [pattern, text].map(|whole| whole.chars().skip(same).collect::<String>());
-        let is_open = |one: char| matches!(one, '*' | '?') || self.behind(one).is_some();
+        let is_open = |c: char| matches!(c, '*' | '?') || self.behind(c).is_some();
         let can_agree = |ends: Option<(char, char)>| {
-            ends.is_some_and(|(one, other)| one == other || is_open(one) || is_open(other))
+            ends.is_some_and(|(left, right)| left == right || is_open(left) || is_open(right))
         };
         let is_possible = can_agree(pattern.chars().next().zip(text.chars().next()))
             && can_agree(pattern.chars().next_back().zip(text.chars().next_back()))

@@ -129,7 +129,7 @@ impl Scene<'_> {
                     otherwise
                 }
             }
-            _ => self.trial(|| any(self.spell_all(list).iter().map(|one| matches(one)))),
+            _ => self.trial(|| any(self.spell_all(list).iter().map(|text| matches(text)))),
         }
     }
 
