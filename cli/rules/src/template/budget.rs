@@ -6,8 +6,8 @@ use std::cell::Cell;
 use serde_json::Value;
 
 /// The limits are several times what fits into the 1 MB that CloudFormation accepts.
-const MOST_VALUES: usize = 250_000;
-const MOST_TEXT_MB: usize = 4;
+const MAX_VALUES: usize = 250_000;
+const MAX_TEXT_MB: usize = 4;
 
 /// Counts the values and the bytes of text that one stage of the check has made.
 #[derive(Default)]
@@ -39,11 +39,11 @@ impl Budget {
 
     /// Fails if more has been counted than the limits allow.
     pub(super) fn check(&self) -> Result<(), String> {
-        if self.values.get() <= MOST_VALUES && self.bytes.get() <= MOST_TEXT_MB << 20 {
+        if self.values.get() <= MAX_VALUES && self.bytes.get() <= MAX_TEXT_MB << 20 {
             return Ok(());
         }
         Err(format!(
-            "the template expands to more than {MOST_VALUES} keys and values, or {MOST_TEXT_MB} MiB of text. \
+            "the template expands to more than {MAX_VALUES} keys and values, or {MAX_TEXT_MB} MiB of text. \
              Repeat less with aliases, loops, Globals and functions, or split the template"
         ))
     }

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use super::budget::Budget;
 use super::events::flatten;
 use super::parameters::{self, Parameter};
-use super::tree::{intrinsic, is_yes, items, members, text_of, walk};
+use super::tree::{intrinsic, is_yes, items, members, to_text, walk};
 use crate::model::Unread;
 use crate::settings::Settings;
 
@@ -25,7 +25,7 @@ const NESTED: [&str; 3] = [
     "::MODULE",
 ];
 /// The maximum number of iterations of all loops together. A stack has at most 500 resources.
-const MOST_ROUNDS: usize = 10_000;
+const MAX_ROUNDS: usize = 10_000;
 
 /// A template, ready to be read with values for its parameters.
 pub(super) struct Document<'a> {
@@ -61,7 +61,8 @@ impl<'a> Resource<'a> {
     /// Returns the events of these types that a SAM function has.
     pub(super) fn events(self, kinds: &'static [&'static str]) -> impl Iterator<Item = Self> {
         members(&self.properties["Events"]).filter_map(move |(id, event)| {
-            let (kind, properties) = (event["Type"].as_str()?, &event["Properties"]);
+            let kind = event["Type"].as_str()?;
+            let properties = &event["Properties"];
             kinds.contains(&kind).then_some(Self {
                 id,
                 kind,
@@ -120,7 +121,7 @@ impl<'a> Document<'a> {
         {
             unread.push(("an included section".to_owned(), later()));
         }
-        for name in items(&self.root["Transform"]).iter().map(text_of) {
+        for name in items(&self.root["Transform"]).iter().map(to_text) {
             if !name.starts_with("AWS::") {
                 unread.push((format!("the macro {name}"), later()));
             }
@@ -194,7 +195,7 @@ pub(super) fn transformed(root: &Value, settings: &Settings) -> Result<Value, St
             budget.spend_on(&globals)?;
             let ignored = items(&resource["IgnoreGlobals"]);
             let mut globals = globals.as_object().cloned().unwrap_or_default();
-            globals.retain(|name, _| !ignored.iter().any(|one| one == "*" || one == name));
+            globals.retain(|name, _| !ignored.iter().any(|entry| entry == "*" || entry == name));
             resource["Properties"] = merged(
                 &globals.into(),
                 &resource["Properties"],
@@ -228,15 +229,18 @@ pub(super) fn transformed(root: &Value, settings: &Settings) -> Result<Value, St
 fn spread_condition(holder: &mut Value) {
     fn spread(properties: &Value) -> Option<Map<String, Value>> {
         let [condition, then, otherwise] = items(&properties["Fn::If"]) else {
-            let has_members = intrinsic(properties).is_none();
-            return properties.as_object().filter(|_| has_members).cloned();
+            if intrinsic(properties).is_some() {
+                return None;
+            }
+            return properties.as_object().cloned();
         };
-        let (then, otherwise) = (spread(then)?, spread(otherwise)?);
+        let then = spread(then)?;
+        let otherwise = spread(otherwise)?;
         let either = |name: &String| match (then.get(name), otherwise.get(name)) {
-            (Some(one), Some(other)) if one == other => (name.clone(), one.clone()),
-            (one, other) => {
+            (Some(first), Some(second)) if first == second => (name.clone(), first.clone()),
+            (first, second) => {
                 let none = &json!({"Ref": "AWS::NoValue"});
-                let branches = [condition, one.unwrap_or(none), other.unwrap_or(none)];
+                let branches = [condition, first.unwrap_or(none), second.unwrap_or(none)];
                 (name.clone(), json!({"Fn::If": branches}))
             }
         };
@@ -255,7 +259,7 @@ fn subscribe(event: &mut Value, id: String, added: &mut Map<String, Value>) {
     let subscription = &event["Properties"][SUBSCRIPTION];
     let queue = match subscription.get("QueueArn") {
         Some(arn) => arn.clone(),
-        None if is_yes(&text_of(subscription)) => {
+        None if is_yes(&to_text(subscription)) => {
             added.insert(id.clone(), json!({"Type": "AWS::SQS::Queue"}));
             json!({"Fn::GetAtt": [id, "Arn"]})
         }
@@ -263,7 +267,8 @@ fn subscribe(event: &mut Value, id: String, added: &mut Map<String, Value>) {
         None if intrinsic(subscription).is_some() => return event["Type"] = Value::Null,
         None => return,
     };
-    let (size, enabled) = (&subscription["BatchSize"], &subscription["Enabled"]);
+    let size = &subscription["BatchSize"];
+    let enabled = &subscription["Enabled"];
     let properties =
         json!({"Queue": queue, "BatchSize": size, "Enabled": enabled, SUBSCRIPTION: true});
     *event = json!({"Type": "SQS", "Properties": properties});
@@ -327,11 +332,12 @@ impl Loops<'_> {
         for (name, member) in all {
             if !name.starts_with("Fn::ForEach::") {
                 result.insert(name.clone(), self.unroll(member)?);
-            } else if let Some(list) = self.texts(&member[1]).filter(|_| self.rounds < MOST_ROUNDS)
+            } else if let Some(list) = self.texts(&member[1])
+                && self.rounds < MAX_ROUNDS
             {
                 self.rounds += list.len();
                 for item in list {
-                    let body = with_item(&member[2], &text_of(&member[0]), &item, self.budget)?;
+                    let body = with_item(&member[2], &to_text(&member[0]), &item, self.budget)?;
                     let round = self.unroll(&body)?;
                     result.extend(round.as_object().cloned().unwrap_or_default());
                 }
@@ -354,14 +360,14 @@ impl Loops<'_> {
                     .texts(path)?
                     .iter()
                     .fold(&self.root["Mappings"], |map, key| &map[key]);
-                Some(found.as_array()?.iter().map(text_of).collect())
+                Some(found.as_array()?.iter().map(to_text).collect())
             }
             (_, Value::Array(items)) => items
                 .iter()
                 .map(|item| Some(self.texts(item)?.join(",")))
                 .collect(),
             (_, Value::Object(_) | Value::Null) => None,
-            _ => Some(vec![text_of(value)]),
+            _ => Some(vec![to_text(value)]),
         }
     }
 }

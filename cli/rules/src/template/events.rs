@@ -17,7 +17,8 @@ pub(super) fn flatten(id: &str, function: &mut Value, conditions: &mut Map<Strin
     for (all, tests) in branches(events, own.as_slice()) {
         for (name, event) in members(all) {
             for (event, tests) in branches(event, &tests) {
-                let (mut name, mut event) = (name.clone(), event.clone());
+                let mut name = name.clone();
+                let mut event = event.clone();
                 while flat.contains_key(&name) {
                     name += "Else";
                 }

@@ -8,8 +8,10 @@ use super::tree::{intrinsic, is_no, is_yes};
 pub(super) fn flow(value: &Value) -> String {
     // A short form can't directly follow another. For a function that takes a map, such as
     // `Fn::GetStackOutput`, only the long form can have short forms inside it.
-    if let Some((function, argument)) = intrinsic(value).filter(|(_, one)| !one.is_object()) {
-        let tag = function.strip_prefix("Fn::").unwrap_or(function);
+    if let Some((function, argument)) =
+        intrinsic(value).filter(|(_, argument)| !argument.is_object())
+    {
+        let tag = function.trim_prefix("Fn::");
         return format!("!{tag} {}", flow(argument));
     }
     match value {
@@ -28,11 +30,11 @@ pub(super) fn flow(value: &Value) -> String {
 
 /// Writes a text, in quotes unless it is a name that YAML 1.1 reads as a text.
 fn scalar(text: &str) -> String {
-    let is_name = text.starts_with(|one: char| one.is_ascii_alphabetic())
-        && text.ends_with(|one: char| one.is_ascii_alphanumeric())
+    let is_name = text.starts_with(|c: char| c.is_ascii_alphabetic())
+        && text.ends_with(|c: char| c.is_ascii_alphanumeric())
         && text
             .chars()
-            .all(|one| one.is_ascii_alphanumeric() || "-_.:".contains(one));
+            .all(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
     if is_name && !is_yes(text) && !is_no(text) && !text.eq_ignore_ascii_case("null") {
         text.to_owned()
     } else {

@@ -23,7 +23,7 @@ enum Part {
 /// Returns the signs of whether a function uses the library with any values of the parameters.
 pub(super) fn signs(document: &Document<'_>, function: Resource<'_>) -> Signs {
     let mut signs = None;
-    let weight = |one: &Signs| (one.excluded().is_none(), one.declared == Some(true));
+    let weight = |signs: &Signs| (signs.excluded().is_none(), signs.declared == Some(true));
     let mut has_table = false;
     let explored = explore(
         document,
@@ -54,7 +54,7 @@ pub(super) fn check(
 ) {
     for event in mappings
         .iter()
-        .filter(|one| one.properties[SUBSCRIPTION] == true)
+        .filter(|mapping| mapping.properties[SUBSCRIPTION] == true)
     {
         tally.report.notes.push(format!(
             "an {SUBSCRIPTION} takes few settings: to fix {} of {}, make it an event of the type SQS. SAM then \
@@ -76,7 +76,8 @@ pub(super) fn check(
     let scene = Scene::new(document);
     let closed = permissions::closed_tables(&scene, function);
     if !closed.is_empty() {
-        let (id, closed) = (function.id, closed.join(", "));
+        let id = function.id;
+        let closed = closed.join(", ");
         tally.report.notes.push(format!(
             "the role of {id} may not write to {closed}: if its handler does, the commit fails"
         ));
@@ -123,13 +124,13 @@ fn read(
     if !scene.exists(resource) {
         return deployment;
     }
-    let is_own = |one| mappings::owner(scene, one).is_ok_and(|owner| owner.id == resource.id);
-    let mapping = mapping.filter(|one| scene.exists(*one) && (one.kind != MAPPING || is_own(*one)));
-    let queue = mapping.and_then(|one| mappings::queue_arn(scene, one));
-    let (properties, variable) = (
-        resource.properties,
-        &scene.document.settings.retention_variable,
-    );
+    let is_own =
+        |mapping| mappings::owner(scene, mapping).is_ok_and(|owner| owner.id == resource.id);
+    let mapping = mapping
+        .filter(|mapping| scene.exists(*mapping) && (mapping.kind != MAPPING || is_own(*mapping)));
+    let queue = mapping.and_then(|mapping| mappings::queue_arn(scene, mapping));
+    let properties = resource.properties;
+    let variable = &scene.document.settings.retention_variable;
     let mut function = Function {
         name: resource.id.to_owned(),
         timeout: scene.number(properties, &["Timeout"]),
@@ -148,23 +149,23 @@ fn read(
     };
     match part {
         Part::Mapping => {
-            let mapping = mapping.map(|one| mappings::read(scene, resource, one));
+            let mapping = mapping.map(|mapping| mappings::read(scene, resource, mapping));
             if let Some((arn, Source::Queue(queue))) =
-                queue.zip(mapping.as_ref().map(|one| &one.source))
+                queue.zip(mapping.as_ref().map(|mapping| &mapping.source))
             {
                 deployment.alarms = monitoring::age_alarms(scene, &arn, queue);
             }
             function.mappings.extend(mapping);
         }
         Part::Table => {
-            let batch = mapping.map_or(Ok(1), |one| mappings::batch_size(scene, one));
+            let batch = mapping.map_or(Ok(1), |mapping| mappings::batch_size(scene, mapping));
             function.records =
                 tables::records(scene, resource).map(|named| tables::read(scene, &named?, batch));
         }
         Part::Role => {
             let queue = queue
                 .and(mapping)
-                .map(|one| mappings::written_source(scene, one));
+                .map(|mapping| mappings::written_source(scene, mapping));
             let mut permissions = permissions::read(scene, resource, queue.as_ref());
             permissions.missing.extend(sender::lacks(scene, resource));
             function.permissions = Some(permissions);

@@ -131,7 +131,7 @@ fn reports_failures(scene: &Scene<'_>, mapping: Resource<'_>) -> Read<bool> {
     let types = scene.list(mapping.properties, &["FunctionResponseTypes"]);
     any(types
         .iter()
-        .map(|one| is_word(scene, one, "ReportBatchItemFailures")))
+        .map(|kind| is_word(scene, kind, "ReportBatchItemFailures")))
 }
 
 /// Returns the value that the function's list of queues needs, if that list lacks the mapping's queue.
@@ -144,18 +144,19 @@ fn missing_name(
         return Ok(None);
     };
     let list = tables::written_variable(scene, function, Mapping::NAMED_QUEUES);
-    let (queue, arn) = (written_source(scene, mapping), scene.spell(&arn));
+    let queue = written_source(scene, mapping);
+    let arn = scene.spell(&arn);
     let named = scene.spell(&list);
-    let is_queue = |one: &str| {
+    let is_queue = |entry: &str| {
         // The library knows no wildcards.
-        if one.is_empty() || one.contains(['*', '?']) {
+        if entry.is_empty() || entry.contains(['*', '?']) {
             return Ok(false);
         }
         // Two values that can't be read may share a placeholder although they differ.
-        if scene.has_unreadable(one) && list != queue {
-            scene.known(one)?;
+        if scene.has_unreadable(entry) && list != queue {
+            scene.known(entry)?;
         }
-        scene.covers(one, &arn)
+        scene.covers(entry, &arn)
     };
     if any(named.split(',').map(str::trim).map(is_queue))? {
         return Ok(None);
@@ -180,7 +181,7 @@ fn filter(scene: &Scene<'_>, mapping: Resource<'_>) -> BTreeSet<String> {
     let filters = scene.list(mapping.properties, &["FilterCriteria", "Filters"]);
     filters
         .iter()
-        .map(|one| scene.spell_at(one, &["Pattern"]))
+        .map(|filter| scene.spell_at(filter, &["Pattern"]))
         .collect()
 }
 
@@ -191,17 +192,19 @@ fn rival_by_filter(scene: &Scene<'_>, mapping: Resource<'_>) -> Read<Option<Stri
         scene,
         queue_arn(scene, mapping),
         |_, other| {
-            let (own, theirs) = (mapping.properties, other.properties);
+            let own = mapping.properties;
+            let theirs = other.properties;
             match intrinsic(own).or(intrinsic(theirs)) {
                 Some(_) => own == theirs,
                 None => own["FilterCriteria"] == theirs["FilterCriteria"],
             }
         },
         |_, other| {
-            let (own, theirs) = (filter(scene, mapping), filter(scene, other));
+            let own = filter(scene, mapping);
+            let theirs = filter(scene, other);
             any(own
                 .symmetric_difference(&theirs)
-                .map(|one| scene.known(one).map(|()| true)))
+                .map(|pattern| scene.known(pattern).map(|()| true)))
         },
     )
 }
@@ -222,8 +225,9 @@ fn rival_by_table(
         },
         |parent, other| match other.kind {
             // A mapping whose function is elsewhere is reported as unread.
-            MAPPING => owner(scene, other)
-                .map_or(Ok(false), |one| tables_differ(scene, function, one, other)),
+            MAPPING => owner(scene, other).map_or(Ok(false), |reader| {
+                tables_differ(scene, function, reader, other)
+            }),
             _ => tables_differ(scene, function, parent, other),
         },
     )
@@ -233,15 +237,16 @@ fn rival_by_table(
 /// second function.
 fn tables_differ(
     scene: &Scene<'_>,
-    one: Resource<'_>,
+    function: Resource<'_>,
     other: Resource<'_>,
     mapping: Resource<'_>,
 ) -> Read<bool> {
-    let (id, settings) = (other.id, scene.document.settings);
+    let id = other.id;
+    let settings = scene.document.settings;
     let is_foreign = signs_in(scene, other).excluded().is_some();
     // A function without records has no table to share. Lambda still deletes the messages that fail
     // in the second function, unless its mapping reads the list of failures.
-    if is_by_version(one) || is_by_version(other) {
+    if is_by_version(function) || is_by_version(other) {
         if is_foreign && !reports_failures(scene, mapping)? {
             return Err(Settings::unheard_reader(id));
         }
@@ -251,7 +256,7 @@ fn tables_differ(
     if is_foreign && lacks_table {
         return Err(settings.foreign_reader(id));
     }
-    let own = tables::named_table(scene, one)?;
+    let own = tables::named_table(scene, function)?;
     let theirs = tables::named_table(scene, other)
         .map_err(|why| Unread(format!("{id} reads the same queue, and {why}")))?;
     let arn = |table| scene.arn(&TABLE, &scene.spell(table));
@@ -286,13 +291,16 @@ fn rival(
     let Some(arn) = queue else {
         return Ok(None);
     };
-    let of_functions = scene
+    let function_events = scene
         .document
         .resources(FUNCTION.types)
         .flat_map(|function| events(function).map(move |event| (function, event)));
-    let resources = scene.document.resources(&[MAPPING]).map(|one| (one, one));
+    let resources = scene
+        .document
+        .resources(&[MAPPING])
+        .map(|mapping| (mapping, mapping));
     let mut result = Ok(None);
-    for (parent, other) in of_functions.chain(resources) {
+    for (parent, other) in function_events.chain(resources) {
         let reads_it =
             || scene.is_same_queue(&arn, &scene.at(other.properties, &[source_property(other)]));
         if is_written_alike(parent, other) || !scene.trial(reads_it) || !scene.exists(other) {
@@ -308,7 +316,8 @@ fn rival(
 }
 
 fn source(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<'_>) -> Source {
-    let (properties, id) = (mapping.properties, mapping.id.to_owned());
+    let properties = mapping.properties;
+    let id = mapping.id.to_owned();
     let written = &properties[source_property(mapping)];
     let has = |name| !scene.at(properties, &[name]).is_null();
     if let Some(arn) = queue_arn(scene, mapping) {
@@ -344,7 +353,7 @@ fn stream(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<'_>) -> S
     let is_table = mapping.kind == "DynamoDB" || text.contains(":dynamodb:");
     let found = scene.target(if is_table { &TABLE } else { &STREAM }, &arn);
     let is_source = |records: Value| match scene.target(&TABLE, &records) {
-        Ok(table) if is_table => Ok(found.as_ref().is_ok_and(|one| one.id == table.id)),
+        Ok(table) if is_table => Ok(found.as_ref().is_ok_and(|source| source.id == table.id)),
         Ok(table) => {
             let copy = scene.spell_at(
                 table.properties,
@@ -362,12 +371,16 @@ fn stream(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<'_>) -> S
         Ok(hours.map_or(Stream::DEFAULT_RETENTION, |hours| hours * 60 * 60))
     };
     Stream {
-        name: found.as_ref().map_or(mapping.id, |one| one.id).to_owned(),
-        view: found.as_ref().ok().filter(|_| is_table).and_then(|table| {
-            scene
+        name: found
+            .as_ref()
+            .map_or(mapping.id, |source| source.id)
+            .to_owned(),
+        view: match &found {
+            Ok(table) if is_table => scene
                 .text(table.properties, &["StreamSpecification", "StreamViewType"])
-                .transpose()
-        }),
+                .transpose(),
+            _ => None,
+        },
         retention: Some(if is_table {
             Ok(Stream::DEFAULT_RETENTION)
         } else {
@@ -421,7 +434,7 @@ fn redrive(scene: &Scene<'_>, resource: Resource<'_>) -> Read<Option<Redrive>> {
         return Ok(None);
     }
     let target = scene.target(&QUEUE, &arn);
-    if target.as_ref().is_ok_and(|one| one.id == resource.id) {
+    if target.as_ref().is_ok_and(|queue| queue.id == resource.id) {
         return Err(Unread(format!(
             "{} is its own dead-letter queue",
             resource.id
@@ -435,7 +448,7 @@ fn redrive(scene: &Scene<'_>, resource: Resource<'_>) -> Read<Option<Redrive>> {
         )));
     }
     Ok(Some(Redrive {
-        target: target.as_ref().map_or("ARN", |one| one.id).to_owned(),
+        target: target.as_ref().map_or("ARN", |queue| queue.id).to_owned(),
         receives: scene
             .number(&policy, &["maxReceiveCount"])
             .map(|receives| receives.unwrap_or(Redrive::DEFAULT_RECEIVES)),

@@ -129,7 +129,7 @@ impl Template {
         let functions: Vec<_> = document.resources(FUNCTION.types).collect();
         let signs: Vec<_> = functions
             .iter()
-            .map(|one| functions::signs(&document, *one))
+            .map(|function| functions::signs(&document, *function))
             .collect();
         let mut tally = Tally::default();
         for (function, own) in functions.into_iter().zip(&signs) {

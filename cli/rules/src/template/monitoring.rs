@@ -50,13 +50,13 @@ pub(super) fn has_alarm(scene: &Scene<'_>, arn: &Value) -> Read<bool> {
         if shows(alarm.properties)
             || parts
                 .iter()
-                .any(|one| shows(&scene.at(one, &["MetricStat", "Metric"])))
+                .any(|part| shows(&scene.at(part, &["MetricStat", "Metric"])))
         {
             return Ok(scene.exists(alarm));
         }
         if parts
             .iter()
-            .any(|one| scene.spell_at(one, &["Expression"]).contains("AWS/SQS"))
+            .any(|part| scene.spell_at(part, &["Expression"]).contains("AWS/SQS"))
         {
             return Err(Unread(format!(
                 "the query of {} may cover the dead-letter queue",
@@ -87,7 +87,9 @@ pub(super) fn counts_failures(scene: &Scene<'_>, function: Resource<'_>) -> Read
     let term = format!("$.fields.outcome={}", Outcome::Failed);
     let filters = scene.document.resources(&["AWS::Logs::MetricFilter"]);
     any(filters
-        .filter(|one| scene.trial(|| scene.spell_at(one.properties, &["LogGroupName"]) == group))
+        .filter(|filter| {
+            scene.trial(|| scene.spell_at(filter.properties, &["LogGroupName"]) == group)
+        })
         .map(|filter| {
             let pattern = scene.text(filter.properties, &["FilterPattern"]);
             let counts = pattern.and_then(|text| {

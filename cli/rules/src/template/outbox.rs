@@ -41,7 +41,8 @@ pub(super) fn check(document: &Document<'_>, function: Resource<'_>, tally: &mut
 }
 
 fn read(scene: &Scene<'_>, function: Resource<'_>) -> Deployment {
-    let (settings, mut deployment) = (scene.document.settings, Deployment::default());
+    let settings = scene.document.settings;
+    let mut deployment = Deployment::default();
     let named = tables::variable(scene, function, settings.outbox_variable());
     if scene.spell(&named).is_empty() || !scene.exists(function) {
         return deployment;
@@ -67,9 +68,9 @@ fn read(scene: &Scene<'_>, function: Resource<'_>) -> Deployment {
         return deployment;
     }
     let functions = || scene.document.resources(FUNCTION.types);
-    let sweeps = |one| match is_scheduled(scene, one) {
+    let sweeps = |candidate| match is_scheduled(scene, candidate) {
         Ok(false) => Ok(false),
-        scheduled => all([scheduled, can_relay(scene, one, function, &named)]),
+        scheduled => all([scheduled, can_relay(scene, candidate, function, &named)]),
     };
     let unread = scene.document.unread().into_iter().map(|(part, _)| {
         Err(Unread(format!(
@@ -95,16 +96,16 @@ fn read(scene: &Scene<'_>, function: Resource<'_>) -> Deployment {
     deployment.outboxes.push(Outbox {
         name: table.as_ref().map_or_else(
             |_| scene.shown(&scene.spell(&named)),
-            |one| one.id.to_owned(),
+            |table| table.id.to_owned(),
         ),
         variable: settings.outbox_variable().to_owned(),
-        key: table.clone().and_then(|one| tables::key(scene, one)),
-        ttl: table.and_then(|one| tables::time_to_live(scene, one.properties)),
+        key: table.clone().and_then(|table| tables::key(scene, table)),
+        ttl: table.and_then(|table| tables::time_to_live(scene, table.properties)),
         // Other functions stay unread where possible, because their parameters multiply the scenes.
         has_relay: match is_swept {
             Ok(false) => any(functions()
-                .filter(|one| one.id != function.id)
-                .map(|one| can_relay(scene, one, function, &named))),
+                .filter(|candidate| candidate.id != function.id)
+                .map(|candidate| can_relay(scene, candidate, function, &named))),
             _ => is_swept.clone(),
         },
         relay_lacks,
@@ -112,7 +113,7 @@ fn read(scene: &Scene<'_>, function: Resource<'_>) -> Deployment {
         sweep_note: None,
         queues: queues(scene, function)
             .iter()
-            .map(|one| one.id.to_owned())
+            .map(|queue| queue.id.to_owned())
             .collect(),
     });
     deployment
@@ -161,7 +162,7 @@ fn can_relay(
     let may_send = all([may_commit, may(Outbox::PUT, table)]);
     let queues = queues(scene, sender).into_iter();
     let queues: Vec<_> = queues
-        .map(|one| (one.id, may_send_to(scene, function, one)))
+        .map(|queue| (queue.id, may_send_to(scene, function, queue)))
         .collect();
     let fits = all([
         may_relay,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::tree::{items, members, text_of, walk};
+use super::tree::{items, members, to_text, walk};
 use crate::model::Unread;
 use crate::settings::Settings;
 
@@ -25,11 +25,13 @@ pub(super) struct Parameter {
 }
 
 pub(super) fn read<'a>(root: &'a Value, settings: &Settings) -> BTreeMap<&'a str, Parameter> {
-    let (compared, keys, indirect) = (compared(root), keys(root), indirect(root));
-    let one = |name: &str, declared: &Value| {
-        let of = |all: &[(&str, String)]| -> Vec<String> {
+    let compared = compared(root);
+    let keys = keys(root);
+    let indirect = indirect(root);
+    let read_parameter = |name: &str, declared: &Value| {
+        let texts_in = |all: &[(&str, String)]| -> Vec<String> {
             all.iter()
-                .filter(|(of, _)| *of == name)
+                .filter(|(parameter, _)| *parameter == name)
                 .map(|(_, text)| text.clone())
                 .collect()
         };
@@ -37,20 +39,21 @@ pub(super) fn read<'a>(root: &'a Value, settings: &Settings) -> BTreeMap<&'a str
             && [format!(r#""Ref":"{name}""#), format!("${{{name}}}")]
                 .iter()
                 .any(|usage| indirect.contains(usage));
-        let mut is_switch = is_indirect || declared["Default"].is_null() || !of(&keys).is_empty();
+        let mut is_switch =
+            is_indirect || declared["Default"].is_null() || !texts_in(&keys).is_empty();
         walk(&root["Conditions"], &mut |key, value| {
             is_switch |= key == "Ref" && value == name
         });
-        let (is_list, is_stored) = (
-            text_of(&declared["Type"]).contains("List"),
-            is_stored(declared),
-        );
+        let is_list = to_text(&declared["Type"]).contains("List");
+        let is_stored = is_stored(declared);
         let values: Vec<_> = if is_list || is_stored || settings.parameters.contains_key(name) {
             usual(root, settings, name).into_iter().map(Some).collect()
         } else {
-            allowed(declared, &of(&compared), &of(&keys), |values| {
+            allowed(declared, &texts_in(&compared), &texts_in(&keys), |values| {
                 is_indirect
-                    || (values.iter().all(|one| of(&compared).contains(one))
+                    || (values
+                        .iter()
+                        .all(|value| texts_in(&compared).contains(value))
                         && !is_always_a_key(root, name))
             })
         };
@@ -65,31 +68,35 @@ pub(super) fn read<'a>(root: &'a Value, settings: &Settings) -> BTreeMap<&'a str
         }
     };
     members(&root["Parameters"])
-        .map(|(name, declared)| (name.as_str(), one(name, declared)))
+        .map(|(name, declared)| (name.as_str(), read_parameter(name, declared)))
         .collect()
 }
 
 /// Returns the given value of a parameter, or its default.
 pub(super) fn usual(root: &Value, settings: &Settings, name: &str) -> Option<String> {
     let declared = &root["Parameters"][name];
-    let default = declared.get("Default").filter(|_| !is_stored(declared));
+    let default = if is_stored(declared) {
+        None
+    } else {
+        declared.get("Default")
+    };
     settings
         .parameters
         .get(name)
         .cloned()
-        .or_else(|| default.map(text_of))
+        .or_else(|| default.map(to_text))
 }
 
 /// Returns whether a parameter's `AllowedValues` permit this value. For an SSM parameter they list
 /// names in the Parameter Store, and so do not limit the value.
 pub(super) fn takes(declared: &Value, value: &str) -> bool {
     let all = items(&declared["AllowedValues"]);
-    let is_listed = |value: &str| all.iter().any(|one| text_of(one) == value);
-    let is_list = text_of(&declared["Type"]).contains("List");
+    let is_listed = |value: &str| all.iter().any(|allowed| to_text(allowed) == value);
+    let is_list = to_text(&declared["Type"]).contains("List");
     all.is_empty()
         || is_stored(declared)
         || is_listed(value)
-        || (is_list && split(value).iter().all(|one| is_listed(one)))
+        || (is_list && split(value).iter().all(|item| is_listed(item)))
 }
 
 /// Splits the value of a parameter that is a list.
@@ -98,7 +105,7 @@ pub(super) fn split(list: &str) -> Vec<String> {
 }
 
 fn is_stored(declared: &Value) -> bool {
-    text_of(&declared["Type"]).starts_with("AWS::SSM::Parameter::Value")
+    to_text(&declared["Type"]).starts_with("AWS::SSM::Parameter::Value")
 }
 
 fn allowed(
@@ -107,7 +114,7 @@ fn allowed(
     keys: &[String],
     are_too_few: impl Fn(&[String]) -> bool,
 ) -> Vec<Option<String>> {
-    let texts = |name| items(&declared[name]).iter().map(text_of);
+    let texts = |name| items(&declared[name]).iter().map(to_text);
     let mut all: Vec<String> = texts("Default").chain(texts("AllowedValues")).collect();
     let is_open = declared["AllowedValues"].is_null();
     if is_open {
@@ -153,14 +160,19 @@ fn is_always_a_key(value: &Value, name: &str) -> bool {
 /// Returns the loops whose list depends on a parameter with several values. Only its default is
 /// unrolled.
 pub(super) fn open_loops(root: &Value, settings: &Settings) -> Vec<(String, Unread)> {
-    let (all, mut found) = (read(root, settings), Vec::new());
+    let all = read(root, settings);
+    let mut found = Vec::new();
     walk(&root["Resources"], &mut |id, parts| {
         if !id.starts_with("Fn::ForEach::") {
             return;
         }
         walk(&parts[1], &mut |function, name| {
-            let name = text_of(name);
-            if function == "Ref" && all.get(&*name).is_some_and(|one| one.values.len() > 1) {
+            let name = to_text(name);
+            if function == "Ref"
+                && all
+                    .get(&*name)
+                    .is_some_and(|parameter| parameter.values.len() > 1)
+            {
                 let why = format!(
                     "its list depends on {name}; check each value with --parameter {name}=VALUE"
                 );
@@ -175,14 +187,14 @@ pub(super) fn open_loops(root: &Value, settings: &Settings) -> Vec<(String, Unre
 fn compared(root: &Value) -> Vec<(&str, String)> {
     let mut found = Vec::new();
     walk(&root["Conditions"], &mut |function, sides| {
-        for (one, other) in [(&sides[0], &sides[1]), (&sides[1], &sides[0])] {
+        for (side, other) in [(&sides[0], &sides[1]), (&sides[1], &sides[0])] {
             if function == "Fn::Equals" && !other.is_object() {
-                let substituted = || one["Fn::Sub"].as_str()?.strip_circumfix("${", '}');
+                let substituted = || side["Fn::Sub"].as_str()?.strip_circumfix("${", '}');
                 found.extend(
-                    one["Ref"]
+                    side["Ref"]
                         .as_str()
                         .or_else(substituted)
-                        .map(|name| (name, text_of(other))),
+                        .map(|name| (name, to_text(other))),
                 );
             }
         }
@@ -197,8 +209,8 @@ fn keys(root: &Value) -> Vec<(&str, String)> {
         if function != "Fn::FindInMap" {
             return;
         }
-        let fits = |part: &Value, key: &str| part.is_object() || text_of(part) == key;
-        for (first, row) in members(&root["Mappings"][text_of(&path[0])]) {
+        let fits = |part: &Value, key: &str| part.is_object() || to_text(part) == key;
+        for (first, row) in members(&root["Mappings"][to_text(&path[0])]) {
             for (second, _) in members(row) {
                 if fits(&path[1], first) && fits(&path[2], second) {
                     found.extend(path[1]["Ref"].as_str().map(|name| (name, first.clone())));
@@ -226,10 +238,10 @@ fn indirect(root: &Value) -> String {
             let parts = items(parts)
                 .iter()
                 .take(3)
-                .filter(|one| one["Fn::FindInMap"].is_null());
+                .filter(|part| part["Fn::FindInMap"].is_null());
             found.extend(
                 parts
-                    .filter(|one| has_unnamed || one["Ref"].is_null())
+                    .filter(|part| has_unnamed || part["Ref"].is_null())
                     .map(Value::to_string),
             );
         });

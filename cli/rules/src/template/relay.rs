@@ -39,9 +39,9 @@ pub(super) fn is_relay(scene: &Scene<'_>, function: Resource<'_>) -> bool {
 }
 
 /// Returns the relays of an outbox.
-pub(super) fn of_table<'a>(scene: &Scene<'a>, table: &Value) -> Vec<Resource<'a>> {
+pub(super) fn for_outbox<'a>(scene: &Scene<'a>, table: &Value) -> Vec<Resource<'a>> {
     let mut functions = tables::with_outbox(scene, table);
-    functions.retain(|one| is_relay(scene, *one));
+    functions.retain(|function| is_relay(scene, *function));
     functions
 }
 
@@ -52,7 +52,7 @@ pub(super) fn lacks(
     table: &Value,
     queues: &[Resource<'_>],
 ) -> Vec<(String, Lack)> {
-    let Some(relay) = of_table(scene, table).into_iter().next() else {
+    let Some(relay) = for_outbox(scene, table).into_iter().next() else {
         return Vec::new();
     };
     let mut lacks = lacks_on_table(scene, relay, &Outbox::RELAY, table);
@@ -91,7 +91,7 @@ pub(super) fn is_scheduled(scene: &Scene<'_>, function: Resource<'_>) -> Read<bo
             let is_function = |target: &Value| {
                 scene
                     .target(&FUNCTION, &scene.at(target, &["Arn"]))
-                    .is_ok_and(|one| one.id == function.id)
+                    .is_ok_and(|invoked| invoked.id == function.id)
             };
             let target = scene.trial(|| {
                 ["Targets", "Target"]
@@ -103,12 +103,12 @@ pub(super) fn is_scheduled(scene: &Scene<'_>, function: Resource<'_>) -> Read<bo
         });
     let events = function.events(&["Schedule", "ScheduleV2"]);
     any(events
-        .map(|one| (one, one.properties.clone()))
+        .map(|schedule| (schedule, schedule.properties.clone()))
         .chain(resources)
-        .map(|(one, target)| {
+        .map(|(schedule, target)| {
             all([
-                recurs(scene, one),
-                may_invoke(scene, one, &target, function),
+                recurs(scene, schedule),
+                may_invoke(scene, schedule, &target, function),
             ])
         }))
 }

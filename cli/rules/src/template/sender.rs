@@ -20,16 +20,16 @@ pub(super) fn lacks(scene: &Scene<'_>, function: Resource<'_>) -> Vec<Read<Lack>
     // scenes.
     let usual = &Scene::new(scene.document);
     let usual_table = tables::outbox(usual, function);
-    let relays = relay::of_table(usual, &usual_table);
+    let relays = relay::for_outbox(usual, &usual_table);
     let has_signs = has_outbox_signs(scene, function, &table);
     if !has_signs && relays.is_empty() && scene.document.settings.outbox_variable.is_none() {
         return Vec::new();
     }
     // `Globals` give the variables to functions that send nothing, or that send to other queues.
-    let is_other_sender = |one: &Resource<'_>| {
-        one.id != function.id
-            && relays.iter().all(|relay| relay.id != one.id)
-            && allows(usual, *one, Outbox::PUT, &usual_table) != Ok(false)
+    let is_other_sender = |other: &Resource<'_>| {
+        other.id != function.id
+            && relays.iter().all(|relay| relay.id != other.id)
+            && allows(usual, *other, Outbox::PUT, &usual_table) != Ok(false)
     };
     let is_only_sender = !tables::with_outbox(usual, &usual_table)
         .iter()
@@ -68,9 +68,7 @@ pub(super) fn queues<'a>(scene: &Scene<'a>, function: Resource<'_>) -> Vec<Resou
     let references = members(&variables)
         .filter(|(name, value)| *name != Mapping::NAMED_QUEUES && value.is_object());
     let text: String = references.map(|(_, value)| value.to_string()).collect();
-    let words: Vec<&str> = text
-        .split(|one: char| !one.is_ascii_alphanumeric())
-        .collect();
+    let words: Vec<&str> = text.split(|c: char| !c.is_ascii_alphanumeric()).collect();
     let usual = Scene::new(scene.document);
     let urls: Vec<String> = members(&variables)
         .map(|(_, value)| usual.spell(value))
@@ -82,7 +80,7 @@ pub(super) fn queues<'a>(scene: &Scene<'a>, function: Resource<'_>) -> Vec<Resou
     };
     let queues = scene.document.resources(QUEUE.types);
     queues
-        .filter(|one| (words.contains(&one.id) || has_url(one)) && scene.exists(*one))
+        .filter(|queue| (words.contains(&queue.id) || has_url(queue)) && scene.exists(*queue))
         .collect()
 }
 
@@ -90,11 +88,11 @@ pub(super) fn queues<'a>(scene: &Scene<'a>, function: Resource<'_>) -> Vec<Resou
 /// the outbox.
 pub(super) fn has_other_use(scene: &Scene<'_>, sender: Resource<'_>, queue: &Value) -> bool {
     let resources = scene.document.resources(&[mappings::MAPPING]);
-    let is_own = |one| mappings::owner(scene, one).is_ok_and(|owner| owner.id == sender.id);
+    let is_own = |mapping| mappings::owner(scene, mapping).is_ok_and(|owner| owner.id == sender.id);
     let mut is_used = resources
-        .filter(|one| scene.trial(|| is_own(*one)))
+        .filter(|mapping| scene.trial(|| is_own(*mapping)))
         .chain(mappings::events(sender))
-        .filter_map(|one| mappings::queue_arn(scene, one))
+        .filter_map(|mapping| mappings::queue_arn(scene, mapping))
         .any(|arn| scene.is_same_queue(&arn, queue));
     walk(&scene.document.root["Resources"], &mut |name, value| {
         let member = match name {

@@ -33,17 +33,17 @@ pub(super) fn named_table(scene: &Scene<'_>, function: Resource<'_>) -> Read<Val
         value.is_null() || value == ""
     };
     let own = written_variable(scene, function, &settings.table_variable);
-    let named = match settings.table.as_ref().filter(|_| is_unset(&own)) {
-        Some(id)
-            if scene
-                .document
-                .resources(TABLE.types)
-                .any(|one| one.id == id) =>
-        {
-            json!({ "Ref": id })
+    let named = if let Some(name) = &settings.table
+        && is_unset(&own)
+    {
+        let mut tables = scene.document.resources(TABLE.types);
+        if tables.any(|table| table.id == name) {
+            json!({ "Ref": name })
+        } else {
+            name.as_str().into()
         }
-        Some(name) => name.as_str().into(),
-        None => own,
+    } else {
+        own
     };
     if is_unset(&named) {
         Err(settings.no_table())
@@ -54,8 +54,12 @@ pub(super) fn named_table(scene: &Scene<'_>, function: Resource<'_>) -> Read<Val
 
 /// Returns whether two functions name their idempotency table with the same text, and `other` may
 /// use the crate.
-pub(super) fn is_written_alike(scene: &Scene<'_>, one: Resource<'_>, other: Resource<'_>) -> bool {
-    if one.id == other.id {
+pub(super) fn is_written_alike(
+    scene: &Scene<'_>,
+    function: Resource<'_>,
+    other: Resource<'_>,
+) -> bool {
+    if function.id == other.id {
         return true;
     }
     // `Globals` give the variable to functions that never read it.
@@ -67,13 +71,11 @@ pub(super) fn is_written_alike(scene: &Scene<'_>, one: Resource<'_>, other: Reso
         return false;
     }
     let name = &scene.document.settings.table_variable;
-    let (one, other) = (
-        &one.properties["Environment"],
-        &other.properties["Environment"],
-    );
-    let table = &one["Variables"][name];
-    (one == other && one.to_string().contains(&format!("{name:?}:")))
-        || (!table.is_null() && *table == other["Variables"][name])
+    let own = &function.properties["Environment"];
+    let theirs = &other.properties["Environment"];
+    let table = &own["Variables"][name];
+    (own == theirs && own.to_string().contains(&format!("{name:?}:")))
+        || (!table.is_null() && *table == theirs["Variables"][name])
 }
 
 pub(super) fn read(scene: &Scene<'_>, named: &Value, largest_batch: Read<u64>) -> Read<Table> {
@@ -92,7 +94,7 @@ pub(super) fn read(scene: &Scene<'_>, named: &Value, largest_batch: Read<u64>) -
     // A global table has these settings for each Region.
     let regional = |path: &[&str]| match &scene.list(properties, &["Replicas"])[..] {
         [] => scene.flag(properties, path),
-        replicas => all(replicas.iter().map(|one| scene.flag(one, path))),
+        replicas => all(replicas.iter().map(|replica| scene.flag(replica, path))),
     };
     Ok(Table {
         name: id.to_owned(),
@@ -187,8 +189,9 @@ pub(super) fn with_outbox<'a>(scene: &Scene<'a>, table: &Value) -> Vec<Resource<
     let name = scene.spell(table);
     let functions = scene.document.resources(FUNCTION.types);
     functions
-        .filter(|one| {
-            scene.trial(|| scene.spell(&outbox(scene, *one)) == name) && scene.exists(*one)
+        .filter(|function| {
+            scene.trial(|| scene.spell(&outbox(scene, *function)) == name)
+                && scene.exists(*function)
         })
         .collect()
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::tree::{items, members, text_of, walk};
+use super::tree::{items, members, to_text, walk};
 use crate::model::FixedName;
 
 /// Returns each hard-coded Region, account and partition. Those in conditions and maps don't count,
@@ -23,8 +23,8 @@ pub(super) fn fixed_names(root: &Value) -> Vec<FixedName> {
             let texts = items(value)
                 .iter()
                 .flat_map(items)
-                .filter(|one| one.is_string() || one.is_number());
-            for text in texts.map(text_of).filter(|text| !text.contains(":layer:")) {
+                .filter(|item| item.is_string() || item.is_number());
+            for text in texts.map(to_text).filter(|text| !text.contains(":layer:")) {
                 let mut before = "";
                 for word in text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-') {
                     let fixed = replacement(before, word).map(|(text, instead)| FixedName {
@@ -32,7 +32,7 @@ pub(super) fn fixed_names(root: &Value) -> Vec<FixedName> {
                         text,
                         instead,
                     });
-                    found.extend(fixed.filter(|one| !found.contains(one)));
+                    found.extend(fixed.filter(|fixed| !found.contains(fixed)));
                     before = word;
                 }
             }
@@ -61,6 +61,6 @@ fn is_region(word: &str) -> bool {
     (area.len() == 2 || *area == "eusc")
         && ["north", "south", "east", "west", "central"]
             .iter()
-            .any(|one| direction.starts_with(one))
+            .any(|prefix| direction.starts_with(prefix))
         && number.parse::<u8>().is_ok()
 }

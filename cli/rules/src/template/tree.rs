@@ -4,7 +4,7 @@ use serde_json::Value;
 
 /// Returns a value as text. CloudFormation accepts a number or a boolean wherever it expects a
 /// text.
-pub(super) fn text_of(value: &Value) -> String {
+pub(super) fn to_text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         other => other.to_string(),
@@ -22,8 +22,8 @@ pub(super) fn is_no(text: &str) -> bool {
 }
 
 /// Returns whether two texts spell the same truth value in YAML 1.1.
-pub(super) fn is_same_truth(one: &str, other: &str) -> bool {
-    (is_yes(one) && is_yes(other)) || (is_no(one) && is_no(other))
+pub(super) fn is_same_truth(left: &str, right: &str) -> bool {
+    (is_yes(left) && is_yes(right)) || (is_no(left) && is_no(right))
 }
 
 /// Returns the items of a list. A single value is a list of one, as in policies.
@@ -31,7 +31,7 @@ pub(super) fn items(value: &Value) -> &[Value] {
     match value {
         Value::Null => &[],
         Value::Array(items) => items,
-        one => std::slice::from_ref(one),
+        single => std::slice::from_ref(single),
     }
 }
 

@@ -13,19 +13,19 @@ use serde::de::{
 use serde_json::{Map, Value, json};
 
 use super::budget::Budget;
-use super::tree::{items, text_of};
+use super::tree::{items, to_text};
 
 /// The largest file, in MiB. CloudFormation accepts 1 MB, but comments may be removed before that.
-const LARGEST_FILE: usize = 2;
+const MAX_FILE_MB: usize = 2;
 /// The most steps that libyaml may need for the text between two of the [`beginnings`].
-const MOST_STEPS: usize = 50_000_000;
+const MAX_STEPS: usize = 50_000_000;
 
 /// Parses the content of a file. It is UTF-8, unless a byte order mark declares UTF-16, as `>` in
 /// Windows PowerShell writes it.
 pub(super) fn parse(bytes: &[u8]) -> Result<Value, String> {
-    if bytes.len() > LARGEST_FILE << 20 {
+    if bytes.len() > MAX_FILE_MB << 20 {
         return Err(format!(
-            "the file has more than {LARGEST_FILE} MiB, and CloudFormation accepts only 1 MB. Split the template"
+            "the file has more than {MAX_FILE_MB} MiB, and CloudFormation accepts only 1 MB. Split the template"
         ));
     }
     let (text, encoding, has_invalid_bytes) = encoding_rs::UTF_8.decode(bytes);
@@ -56,11 +56,12 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Value, String> {
 /// only after it has read everything. So 100,000 levels would take a minute, unless a beginning
 /// reveals them. Closing brackets are not counted, because they may be in quotes.
 fn beginnings(text: &str) -> impl Iterator<Item = &str> {
-    let (mut brackets, mut steps) = (0, 0);
+    let mut brackets = 0;
+    let mut steps = 0;
     text.char_indices().filter_map(move |(at, character)| {
         brackets += usize::from(matches!(character, '[' | '{'));
         steps += brackets;
-        if steps < MOST_STEPS {
+        if steps < MAX_STEPS {
             return None;
         }
         (brackets, steps) = (0, 0);
@@ -79,13 +80,13 @@ fn read(text: &str) -> Result<Value, Fault> {
     let budget = Budget::default();
     let result = Nodes(&budget).deserialize(yaml_serde::Deserializer::from_str(text));
     result.map_err(|error| {
-        let told = error.to_string();
-        let text = match (budget.check(), told.strip_prefix("recursion limit exceeded")) {
+        let message = error.to_string();
+        let text = match (budget.check(), message.strip_prefix("recursion limit exceeded")) {
             (Err(too_large), _) => too_large,
             (_, Some(place)) => format!(
                 "the template has more than 128 levels of lists and maps{place}. Nest them less deeply"
             ),
-            _ => format!("not YAML: {told}"),
+            _ => format!("not YAML: {message}"),
         };
         let at = error.location().map(|place| place.index());
         Fault { text, at }
@@ -145,10 +146,11 @@ impl<'de> Visitor<'de> for Nodes<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
-        let (mut merged, mut own) = (Map::new(), Map::new());
+        let mut merged = Map::new();
+        let mut own = Map::new();
         while let Some((name, member)) = map.next_entry_seed(self, self)? {
             if name != "<<" {
-                let text = text_of(&name);
+                let text = to_text(&name);
                 // A key that is a map becomes JSON, whose escapes double with each level.
                 if !name.is_string() {
                     self.0.spend(text.len()).map_err(Error::custom)?;

@@ -7,7 +7,7 @@ use super::unknown::Origin;
 use crate::model::{Read, Unread, all, any};
 use crate::template::flow::flow;
 use crate::template::parameters::split;
-use crate::template::tree::{intrinsic, items, members, text_of};
+use crate::template::tree::{intrinsic, items, members, to_text};
 
 impl Scene<'_> {
     /// Evaluates the intrinsic functions at the top level of a value. References to resources are
@@ -158,7 +158,7 @@ impl Scene<'_> {
     }
 
     fn substitute(&self, argument: &Value) -> Option<String> {
-        let text = text_of(items(argument).first().filter(|text| !text.is_object())?);
+        let text = to_text(items(argument).first().filter(|text| !text.is_object())?);
         let mut result = String::new();
         let mut rest = text.as_str();
         while let Some((before, after)) = rest.split_once("${") {

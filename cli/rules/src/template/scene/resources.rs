@@ -6,7 +6,7 @@ use super::Scene;
 use super::unknown::Origin;
 use crate::model::{Read, Unread};
 use crate::template::document::{Resource, SAM_FUNCTION};
-use crate::template::tree::text_of;
+use crate::template::tree::to_text;
 
 /// A kind of resource that others refer to.
 pub(crate) struct Kind {
@@ -109,7 +109,7 @@ impl<'a> Scene<'a> {
             return if value.is_null() {
                 String::new()
             } else {
-                text_of(&value)
+                to_text(&value)
             };
         };
         let name = [id, attribute].join(".");
@@ -197,7 +197,7 @@ impl<'a> Scene<'a> {
     /// so.
     pub(crate) fn arn_ending_in(&self, kind: &Kind, name: &str) -> String {
         let [partition, region, account] = ["AWS::Partition", "AWS::Region", "AWS::AccountId"]
-            .map(|name| text_of(&self.reference(name)));
+            .map(|name| to_text(&self.reference(name)));
         kind.arn_in([&partition, &region, &account], name)
     }
 
