@@ -124,13 +124,13 @@ impl Results {
 
 impl Tally {
     /// Notes that a rule applies to a part, and returns its results.
-    pub(crate) fn of(&mut self, code: &'static str, subject: &str) -> &mut Results {
+    pub(crate) fn results_for(&mut self, code: &'static str, subject: &str) -> &mut Results {
         self.results.entry((code, subject.to_owned())).or_default()
     }
 
     /// Notes a part that could not be read.
     pub(crate) fn unread(&mut self, subject: &str, why: &Unread) {
-        self.of("all", subject).doubt(why);
+        self.results_for("all", subject).doubt(why);
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -145,8 +145,7 @@ impl Queue {
     pub const DEFAULT_VISIBILITY: u64 = 30;
     /// The retention by default: 4 days.
     pub const DEFAULT_RETENTION: u64 = 4 * 24 * 60 * 60;
-    /// The longest retention: 14 days.
-    pub(crate) const LONGEST_RETENTION: u64 = 14 * 24 * 60 * 60;
+    pub(crate) const MAX_RETENTION: u64 = 14 * 24 * 60 * 60;
 
     /// Returns a queue of which only the name is known.
     pub fn unread(name: String, why: &Unread) -> Self {

@@ -8,8 +8,8 @@ pub(super) fn resources(deployment: &Deployment) -> Verdict {
         return Ok(Ruling::Inapplicable);
     }
     together(deployment.absent.iter().map(|thing| {
-        let what = format!("{thing} does not exist");
+        let description = format!("{thing} does not exist");
         let fix = format!("create {thing}, or correct the setting that names it");
-        Problem::new(what, fix, "").about(thing).into()
+        Problem::new(description, fix, "").about(thing).into()
     }))
 }

@@ -5,7 +5,8 @@ use super::verdict::{Problem, Ruling, Verdict, problem};
 use crate::model::Alarm;
 
 pub(super) fn oldest_message(alarm: &Alarm) -> Verdict {
-    let (hidden, threshold) = (alarm.visibility.clone()?, alarm.threshold.clone()?);
+    let hidden = alarm.visibility.clone()?;
+    let threshold = alarm.threshold.clone()?;
     let needed = 2 * hidden;
     if threshold >= needed {
         return Ok(Ruling::Pass);
@@ -22,7 +23,7 @@ pub(super) fn oldest_message(alarm: &Alarm) -> Verdict {
 pub(super) fn dead_letters(feed: &Feed<'_>) -> Verdict {
     let redrive = feed.redrive()?;
     let Some((queue, has_alarm)) =
-        redrive.and_then(|one| Some((&one.target, one.has_alarm.clone()?)))
+        redrive.and_then(|redrive| Some((&redrive.target, redrive.has_alarm.clone()?)))
     else {
         return Ok(Ruling::Inapplicable);
     };

@@ -8,7 +8,7 @@ use crate::model::{Queue, Read, Redrive, all};
 /// The smallest `maxReceiveCount`, as [AWS recommends][queue].
 ///
 /// [queue]: https://docs.aws.amazon.com/lambda/latest/dg/services-sqs-configure.html
-const SMALLEST_RECEIVES: u64 = 5;
+const MIN_RECEIVES: u64 = 5;
 /// The minimum time, in seconds, that a person needs to react to a dead letter.
 const TIME_TO_REACT: u64 = 60 * 60;
 /// The sentence that is appended to a problem if its fix lets messages be redelivered for longer.
@@ -61,26 +61,24 @@ pub(super) fn present(feed: &Feed<'_>) -> Verdict {
         format!(
             "RedrivePolicy: {{ deadLetterTargetArn: !GetAtt {target}.Arn, maxReceiveCount: 5 }}"
         ),
-        feed.set_receives(SMALLEST_RECEIVES),
+        feed.set_receives(MIN_RECEIVES),
     )
 }
 
 /// Checks that a message reaches `maxReceiveCount` before the queue's retention period ends.
 fn reachable(feed: &Feed<'_>, redrive: &Redrive) -> Verdict {
     let receives = redrive.receives.clone()?;
-    let (hidden, kept) = (
-        feed.queue.visibility.clone()?,
-        feed.queue.retention.clone()?,
-    );
+    let hidden = feed.queue.visibility.clone()?;
+    let kept = feed.queue.retention.clone()?;
     let time = receives * hidden;
     if time < kept {
         return redrive.doubt.clone().map_or(Ok(Ruling::Pass), Err);
     }
-    let what = format!(
+    let description = format!(
         "{receives} receives with a visibility timeout of {hidden} s take {time} s, and the queue keeps messages \
          for {kept} s: a failing message is lost before it reaches the dead-letter queue"
     );
-    needs_receives(feed, what)
+    needs_receives(feed, description)
         .about("time")
         .demanding(time - kept)
         .into()
@@ -88,27 +86,25 @@ fn reachable(feed: &Feed<'_>, redrive: &Redrive) -> Verdict {
 
 /// Returns a problem whose fix is the recommended `maxReceiveCount`. If needed, the fix also raises
 /// the queue's retention period so that all receives fit into it.
-fn needs_receives(feed: &Feed<'_>, mut what: String) -> Problem {
+fn needs_receives(feed: &Feed<'_>, mut description: String) -> Problem {
     let mut longer = 0;
-    let (mut fix, mut command) = (
-        format!("maxReceiveCount: {SMALLEST_RECEIVES}"),
-        feed.set_receives(SMALLEST_RECEIVES),
-    );
+    let mut fix = format!("maxReceiveCount: {MIN_RECEIVES}");
+    let mut command = feed.set_receives(MIN_RECEIVES);
     if let (Ok(hidden), Ok(kept)) = (&feed.queue.visibility, &feed.queue.retention)
         // The fix of LI002 may be applied together with this one.
         && let hidden = feed.needed_visibility(feed.window().unwrap_or(0)).unwrap_or(0).max(*hidden)
-        && SMALLEST_RECEIVES * hidden >= *kept
+        && MIN_RECEIVES * hidden >= *kept
     {
         // Double the retention period, so that half of it is left for a backlog.
-        longer = (2 * SMALLEST_RECEIVES * hidden).min(Queue::LONGEST_RETENTION);
+        longer = (2 * MIN_RECEIVES * hidden).min(Queue::MAX_RETENTION);
         fix += &format!("; MessageRetentionPeriod: {longer} # LI011 and LI013 depend on it");
-        what += LONGER_REDELIVERY;
+        description += LONGER_REDELIVERY;
         command += " && ";
         command += &feed
             .queue
             .set_attributes(&format!("MessageRetentionPeriod={longer}"));
     }
-    Problem::new(what, fix, command).demanding(longer)
+    Problem::new(description, fix, command).demanding(longer)
 }
 
 pub(super) fn receives(feed: &Feed<'_>) -> Verdict {
@@ -116,17 +112,17 @@ pub(super) fn receives(feed: &Feed<'_>) -> Verdict {
         return Ok(Ruling::Inapplicable);
     };
     let receives = redrive.receives.clone()?;
-    if receives >= SMALLEST_RECEIVES {
+    if receives >= MIN_RECEIVES {
         return Ok(Ruling::Pass);
     }
-    let what = format!(
-        "maxReceiveCount is {receives}, and AWS recommends {SMALLEST_RECEIVES}: throttles and crashes \
+    let description = format!(
+        "maxReceiveCount is {receives}, and AWS recommends {MIN_RECEIVES}: throttles and crashes \
          of other messages count toward maxReceiveCount"
     );
-    needs_receives(feed, what).into()
+    needs_receives(feed, description).into()
 }
 
-pub(super) fn receives_of_a_fifo_batch(feed: &Feed<'_>) -> Verdict {
+pub(super) fn fifo_batch_receives(feed: &Feed<'_>) -> Verdict {
     if !all([
         feed.queue.is_fifo.clone(),
         feed.batch_size().map(|size| size > 1),
@@ -136,7 +132,8 @@ pub(super) fn receives_of_a_fifo_batch(feed: &Feed<'_>) -> Verdict {
     let Some(redrive) = feed.redrive()? else {
         return Ok(Ruling::Inapplicable);
     };
-    let (receives, size) = (redrive.receives.clone()?, feed.batch_size()?);
+    let receives = redrive.receives.clone()?;
+    let size = feed.batch_size()?;
     // More receives do not help, because each one counts for the whole batch.
     problem(
         format!(
@@ -154,7 +151,8 @@ pub(super) fn retention(feed: &Feed<'_>) -> Verdict {
     let Some(dead_letters) = feed.dead_letters()? else {
         return Ok(Ruling::Inapplicable);
     };
-    let (name, after) = (&dead_letters.name, dead_letters.retention.clone()?);
+    let name = &dead_letters.name;
+    let after = dead_letters.retention.clone()?;
     let (in_queue, age) = match feed.redrive()? {
         Some(redrive) if !feed.queue.is_fifo.clone()? => {
             let in_queue = feed.queue.retention.clone()?;
@@ -165,8 +163,8 @@ pub(super) fn retention(feed: &Feed<'_>) -> Verdict {
         }
         _ => (0, 0),
     };
-    let longest = Queue::LONGEST_RETENTION;
-    let what = if after < in_queue.min(longest) {
+    let longest = Queue::MAX_RETENTION;
+    let description = if after < in_queue.min(longest) {
         format!(
             "{name} keeps messages for {after} s, and the queue before it for {in_queue} s: an old message keeps its age when it moves, and is deleted at once"
         )
@@ -179,7 +177,7 @@ pub(super) fn retention(feed: &Feed<'_>) -> Verdict {
         return Ok(Ruling::Pass);
     };
     problem(
-        what + LONGER_REDELIVERY,
+        description + LONGER_REDELIVERY,
         format!("MessageRetentionPeriod: {longest}"),
         dead_letters.set_attributes(&format!("MessageRetentionPeriod={longest}")),
     )

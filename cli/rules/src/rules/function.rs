@@ -29,20 +29,20 @@ pub(super) fn invocations(function: &Function) -> Verdict {
     if function.reserved_concurrency.clone()? != Some(0) {
         return Ok(Ruling::Pass);
     }
-    let what =
+    let description =
         "the reserved concurrency is 0: Lambda refuses every invocation, and no message runs";
-    reserve_nothing(what.to_owned(), function)
+    reserve_nothing(description.to_owned(), function)
 }
 
 /// Returns a problem whose fix is to remove the reserved concurrency. It is for a reservation below
 /// the smallest `MaximumConcurrency` that a mapping accepts.
-pub(super) fn reserve_nothing(what: String, function: &Function) -> Verdict {
+pub(super) fn reserve_nothing(description: String, function: &Function) -> Verdict {
     let command = format!(
         "aws lambda delete-function-concurrency --function-name {}",
         function.name
     );
     Problem::new(
-        what,
+        description,
         "remove ReservedConcurrentExecutions # no mapping can be limited to so few",
         command,
     )
@@ -68,13 +68,13 @@ pub(super) fn missing_permissions(function: &Function, deployment: &Deployment) 
     let Some(permissions) = &function.permissions else {
         return Ok(Ruling::Inapplicable);
     };
-    let place = place_of_policies(deployment, &function.name, "function's policies");
+    let place = policy_place(deployment, &function.name, "function's policies");
     let lacks = permissions.missing.iter().flatten();
     let problems = lacking("the function's role", place, lacks);
     let doubts = permissions
         .missing
         .iter()
-        .filter_map(|one| one.clone().err());
+        .filter_map(|lack| lack.clone().err());
     together(
         problems
             .into_iter()
@@ -85,7 +85,7 @@ pub(super) fn missing_permissions(function: &Function, deployment: &Deployment) 
 
 /// Returns the part of a template in which a function's permissions are changed. `usual` is that
 /// part if SAM makes the function's role.
-pub(super) fn place_of_policies(
+pub(super) fn policy_place(
     deployment: &Deployment,
     function: &str,
     usual: &'static str,
@@ -110,10 +110,10 @@ pub(super) fn lacking<'a>(
         groups.entry(group).or_default().push(lack);
     }
     let problems = groups.into_iter().map(|((name, arn, is_denied), lacks)| {
-        let actions = Vec::from_iter(lacks.iter().map(|one| &*one.action)).join(", ");
-        let certain = lacks.iter().filter(|one| one.is_certain);
-        let certain = Vec::from_iter(certain.map(|one| &*one.action)).join(", ");
-        let what = if is_denied { "is denied" } else { "lacks" };
+        let actions = Vec::from_iter(lacks.iter().map(|lack| &*lack.action)).join(", ");
+        let certain = lacks.iter().filter(|lack| lack.is_certain);
+        let certain = Vec::from_iter(certain.map(|lack| &*lack.action)).join(", ");
+        let verb = if is_denied { "is denied" } else { "lacks" };
         let fix = match arn {
             _ if is_denied => {
                 format!("remove the Deny of {actions}, or widen the permissions boundary")
@@ -123,9 +123,9 @@ pub(super) fn lacking<'a>(
             }
             None => format!("allow {actions} on {name}"),
         };
-        Problem::new(format!("{role} {what} {certain} on {name}"), fix, "")
+        Problem::new(format!("{role} {verb} {certain} on {name}"), fix, "")
             .in_the(place)
-            .about(format!("{name} {what}"))
+            .about(format!("{name} {verb}"))
             .demanding(lacks.len() as u64)
     });
     problems.collect()
@@ -135,11 +135,12 @@ pub(super) fn excess_permissions(function: &Function, deployment: &Deployment) -
     let Some(excess) = function
         .permissions
         .as_ref()
-        .and_then(|one| one.excess.clone())
+        .and_then(|permissions| permissions.excess.clone())
     else {
         return Ok(Ruling::Inapplicable);
     };
-    let (mut excess, mut seen) = (excess?, BTreeSet::new());
+    let mut excess = excess?;
+    let mut seen = BTreeSet::new();
     excess.retain(|phrase| seen.insert(phrase.clone()));
     if excess.is_empty() {
         return Ok(Ruling::Pass);
@@ -152,9 +153,9 @@ pub(super) fn excess_permissions(function: &Function, deployment: &Deployment) -
         let needed = TABLE_ACTIONS.join(", ");
         fix += &format!(". On the idempotency table, the crate needs {needed}");
     }
-    let what = format!("the function's role {}", excess.join(", and "));
-    let place = place_of_policies(deployment, &function.name, "function's policies");
-    Problem::new(what, fix, "").in_the(place).into()
+    let description = format!("the function's role {}", excess.join(", and "));
+    let place = policy_place(deployment, &function.name, "function's policies");
+    Problem::new(description, fix, "").in_the(place).into()
 }
 
 /// Checks that the log level lets Lambda keep the log lines with outcomes. Those lines have no

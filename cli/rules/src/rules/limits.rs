@@ -15,9 +15,9 @@ use crate::model::{Function, Mapping, Queue, Read, Source};
 
 pub(super) const CONCURRENCY: RangeInclusive<u64> = 2..=1_000;
 pub(super) const RECORD_AGE: RangeInclusive<u64> = 60..=604_800;
-const LARGEST_BATCH: u64 = 10_000;
-const LONGEST_WINDOW: u64 = 300;
-const LARGEST_BATCH_WITHOUT_WINDOW: u64 = 10;
+const MAX_BATCH_SIZE: u64 = 10_000;
+const MAX_WINDOW: u64 = 300;
+const MAX_BATCH_SIZE_WITHOUT_WINDOW: u64 = 10;
 
 pub(super) fn accepted_values(mapping: &Mapping, function: &Function) -> Verdict {
     let timeout = function
@@ -29,13 +29,13 @@ pub(super) fn accepted_values(mapping: &Mapping, function: &Function) -> Verdict
         });
     let mut verdicts = vec![timeout];
     match &mapping.source {
-        Source::Queue(queue) => verdicts.extend(of_a_queue(&Feed {
+        Source::Queue(queue) => verdicts.extend(queue_limits(&Feed {
             function,
             mapping,
             queue,
         })),
         _ => verdicts.extend([
-            batching(mapping, LARGEST_BATCH, LONGEST_WINDOW),
+            batching(mapping, MAX_BATCH_SIZE, MAX_WINDOW),
             within(
                 "event",
                 "MaximumRetryAttempts",
@@ -55,7 +55,8 @@ pub(super) fn accepted_values(mapping: &Mapping, function: &Function) -> Verdict
 }
 
 fn batching(mapping: &Mapping, largest: u64, longest: u64) -> Verdict {
-    let (size, window) = (mapping.batch_size.clone().map(Some), &mapping.window);
+    let size = mapping.batch_size.clone().map(Some);
+    let window = &mapping.window;
     together([
         within("event", "BatchSize", &size, 1..=largest),
         within(
@@ -67,9 +68,9 @@ fn batching(mapping: &Mapping, largest: u64, longest: u64) -> Verdict {
     ])
 }
 
-fn batching_of_a_queue(feed: &Feed<'_>) -> Verdict {
-    let usual = batching(feed.mapping, LARGEST_BATCH, LONGEST_WINDOW);
-    let for_fifo = batching(feed.mapping, LARGEST_BATCH_WITHOUT_WINDOW, 0);
+fn queue_batching(feed: &Feed<'_>) -> Verdict {
+    let usual = batching(feed.mapping, MAX_BATCH_SIZE, MAX_WINDOW);
+    let for_fifo = batching(feed.mapping, MAX_BATCH_SIZE_WITHOUT_WINDOW, 0);
     let Ok(Ruling::Problems(mut problems)) = for_fifo else {
         return usual;
     };
@@ -77,9 +78,9 @@ fn batching_of_a_queue(feed: &Feed<'_>) -> Verdict {
         Ok(false) => usual,
         Ok(true) => {
             for problem in &mut problems {
-                problem.what += &format!(
+                problem.description += &format!(
                     "; provisioned mode (ProvisionedPollerConfig) lifts the limits of a FIFO queue \
-                     to {LARGEST_BATCH} messages and {LONGEST_WINDOW} s"
+                     to {MAX_BATCH_SIZE} messages and {MAX_WINDOW} s"
                 );
             }
             Ok(Ruling::Problems(problems))
@@ -89,18 +90,18 @@ fn batching_of_a_queue(feed: &Feed<'_>) -> Verdict {
     }
 }
 
-fn of_a_queue(feed: &Feed<'_>) -> [Verdict; 9] {
+fn queue_limits(feed: &Feed<'_>) -> [Verdict; 9] {
     let retention = |place, queue: &Queue| {
         within(
             place,
             "MessageRetentionPeriod",
             &queue.retention.clone().map(Some),
-            60..=Queue::LONGEST_RETENTION,
+            60..=Queue::MAX_RETENTION,
         )
     };
     let dead_letters = feed.dead_letters().ok().flatten();
     [
-        batching_of_a_queue(feed),
+        queue_batching(feed),
         within(
             "queue",
             "VisibilityTimeout",
@@ -119,7 +120,7 @@ fn of_a_queue(feed: &Feed<'_>) -> [Verdict; 9] {
         ),
         pollers(feed.mapping, 2, 10_000),
         hidden_while_it_runs(feed),
-        window_of_a_large_batch(feed),
+        large_batch_window(feed),
         one_way_to_scale(feed.mapping),
     ]
 }
@@ -172,27 +173,31 @@ fn pollers(mapping: &Mapping, least: u64, most: u64) -> Verdict {
 }
 
 fn hidden_while_it_runs(feed: &Feed<'_>) -> Verdict {
-    let (timeout, hidden) = (feed.timeout()?, feed.queue.visibility.clone()?);
+    let timeout = feed.timeout()?;
+    let hidden = feed.queue.visibility.clone()?;
     if hidden >= timeout {
         return Ok(Ruling::Pass);
     }
-    let what = format!(
+    let description = format!(
         "the visibility timeout of {hidden} s is shorter than the function's timeout of {timeout} s: Lambda refuses the mapping"
     );
-    feed.hide_longer(what, feed.needed_visibility(feed.window().unwrap_or(0))?)
-        .into()
+    feed.hide_longer(
+        description,
+        feed.needed_visibility(feed.window().unwrap_or(0))?,
+    )
+    .into()
 }
 
-fn window_of_a_large_batch(feed: &Feed<'_>) -> Verdict {
+fn large_batch_window(feed: &Feed<'_>) -> Verdict {
     let size = feed.batch_size()?;
-    if size <= LARGEST_BATCH_WITHOUT_WINDOW
+    if size <= MAX_BATCH_SIZE_WITHOUT_WINDOW
         || feed.has_fifo_limits() == Ok(true)
         || feed.mapping.window.clone()? > Some(0)
     {
         return Ok(Ruling::Pass);
     }
-    let what = format!("batches of {size}: more than 10 need a window of 1 s");
-    Problem::new(what, "MaximumBatchingWindowInSeconds: 1", "")
+    let description = format!("batches of {size}: more than 10 need a window of 1 s");
+    Problem::new(description, "MaximumBatchingWindowInSeconds: 1", "")
         .about("window")
         .into()
 }
@@ -201,8 +206,8 @@ fn one_way_to_scale(mapping: &Mapping) -> Verdict {
     if mapping.pollers.clone()?.is_none() || mapping.maximum_concurrency.clone()?.is_none() {
         return Ok(Ruling::Pass);
     }
-    let what = "ProvisionedPollerConfig and MaximumConcurrency exclude each other";
-    Problem::new(what.to_owned(), "remove ScalingConfig", "")
+    let description = "ProvisionedPollerConfig and MaximumConcurrency exclude each other";
+    Problem::new(description.to_owned(), "remove ScalingConfig", "")
         .about("scaling")
         .into()
 }

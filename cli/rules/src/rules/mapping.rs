@@ -10,10 +10,10 @@ use crate::model::{Function, Mapping, Read, Source};
 const MESSAGES_AT_ONCE: u64 = 10;
 /// The shortest time that a message is assumed to take. It makes two requests to DynamoDB in
 /// addition to its handler's work.
-const SHORTEST_MESSAGE_MILLIS: u64 = 100;
+const MIN_MESSAGE_MILLIS: u64 = 100;
 /// The number of invocations that a provisioned poller can start at once.
 const INVOCATIONS_PER_POLLER: u64 = 10;
-const FEWEST_POLLERS: u64 = 2;
+const MIN_POLLERS: u64 = 2;
 
 impl Feed<'_> {
     pub(super) fn timeout(&self) -> Read<u64> {
@@ -49,7 +49,7 @@ pub(super) fn apart(mapping: &Mapping, mut verdict: Verdict) -> Verdict {
     verdict
 }
 
-pub(super) fn list_of_failures(feed: &Feed<'_>) -> Verdict {
+pub(super) fn failure_list(feed: &Feed<'_>) -> Verdict {
     if feed.mapping.reports_failures.clone()? {
         return Ok(Ruling::Pass);
     }
@@ -81,12 +81,13 @@ pub(super) fn named_queue(feed: &Feed<'_>) -> Verdict {
 }
 
 pub(super) fn time_for_a_batch(feed: &Feed<'_>) -> Verdict {
-    let (size, timeout) = (feed.batch_size()?.max(1), feed.timeout()?.max(1));
+    let size = feed.batch_size()?.max(1);
+    let timeout = feed.timeout()?.max(1);
     let millis = timeout * 1000 * MESSAGES_AT_ONCE / size;
-    if millis >= SHORTEST_MESSAGE_MILLIS {
+    if millis >= MIN_MESSAGE_MILLIS {
         return Ok(Ruling::Pass);
     }
-    let fitting = timeout * 1000 * MESSAGES_AT_ONCE / SHORTEST_MESSAGE_MILLIS;
+    let fitting = timeout * 1000 * MESSAGES_AT_ONCE / MIN_MESSAGE_MILLIS;
     Problem::new(
         format!(
             "each of {size} messages has {millis} ms in a function that ends after {timeout} s: the rest \
@@ -173,16 +174,16 @@ pub(super) fn reserved_concurrency(feed: &Feed<'_>) -> Verdict {
     if at_most.is_some_and(|most| most <= reserved) {
         return Ok(Ruling::Pass);
     }
-    let what = format!(
+    let description = format!(
         "the function's reserved concurrency is {reserved}, and the mapping may ask for more: each message that is \
          refused then has used up a receive"
     );
     if reserved < *CONCURRENCY.start() {
-        return reserve_nothing(what + UNLESS_A_LOCK, feed.function);
+        return reserve_nothing(description + UNLESS_A_LOCK, feed.function);
     }
     let most = reserved.min(*CONCURRENCY.end());
     Problem::new(
-        what,
+        description,
         format!("ScalingConfig: {{ MaximumConcurrency: {most} }}"),
         feed.update(&format!("--scaling-config MaximumConcurrency={most}")),
     )
@@ -202,18 +203,18 @@ pub(super) fn pollers(feed: &Feed<'_>) -> Verdict {
     let Some(reserved) = reserved.filter(|reserved| *reserved < invocations) else {
         return Ok(Ruling::Pass);
     };
-    let what = format!(
+    let description = format!(
         "{} pollers start up to {invocations} invocations, and the function's reserved concurrency is {reserved}: \
          each message that is refused then has used up a receive",
         pollers.maximum
     );
     let most = reserved / INVOCATIONS_PER_POLLER;
-    if most < FEWEST_POLLERS {
-        return reserve_nothing(what + UNLESS_A_LOCK, feed.function);
+    if most < MIN_POLLERS {
+        return reserve_nothing(description + UNLESS_A_LOCK, feed.function);
     }
-    let least = pollers.minimum.unwrap_or(FEWEST_POLLERS).min(most);
+    let least = pollers.minimum.unwrap_or(MIN_POLLERS).min(most);
     Problem::new(
-        what,
+        description,
         format!("ProvisionedPollerConfig: {{ MinimumPollers: {least}, MaximumPollers: {most} }}"),
         feed.update(&format!(
             "--provisioned-poller-config MinimumPollers={least},MaximumPollers={most}"

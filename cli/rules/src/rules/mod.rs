@@ -75,7 +75,7 @@ macro_rules! rules {
 
 /// Every rule, by its code.
 pub const RULES: &[Rule] = rules! {
-    LI001 Fail "list of failures" in "event" Queue(mapping::list_of_failures);
+    LI001 Fail "list of failures" in "event" Queue(mapping::failure_list);
     LI002 Fail "visibility timeout" in "queue" Queue(queue::visibility);
     LI003 Fail "values that AWS accepts" in "event" Mapping(limits::accepted_values);
     LI004 Warn "time for a batch" in "event" Queue(mapping::time_for_a_batch);
@@ -84,7 +84,7 @@ pub const RULES: &[Rule] = rules! {
     LI007 Warn "provisioned pollers" in "event" Queue(mapping::pollers);
     LI008 Fail "dead-letter queue" in "queue" Queue(dead_letters::present);
     LI009 Warn "number of receives" in "queue" Queue(dead_letters::receives);
-    LI010 Warn "receives of a FIFO batch" in "event" Queue(dead_letters::receives_of_a_fifo_batch);
+    LI010 Warn "receives of a FIFO batch" in "event" Queue(dead_letters::fifo_batch_receives);
     LI011 Fail "retention of dead letters" in "dead-letter queue" Queue(dead_letters::retention);
     LI012 Fail "type of the dead-letter queue" in "dead-letter queue" Queue(dead_letters::same_type);
     LI013 Fail "retention of records" in "function" Mapping(records::retention);
@@ -107,7 +107,7 @@ pub const RULES: &[Rule] = rules! {
     LI030 Fail "tumbling window" in "event" Stream(stream::tumbling_window);
     LI031 Warn "order of a Kafka topic" in "event" Kafka(stream::shared);
     LI032 Warn "retries after a crash" in "event" StreamOrKafka(stream::outlasts_a_crash);
-    LI033 Fail "source of the stream" in "function" Stream(stream::of_records);
+    LI033 Fail "source of the stream" in "function" Stream(stream::feedback_loop);
     LI034 Warn "alarm on dead letters" in "resources" Queue(alarm::dead_letters);
     LI035 Fail "readers of a shared queue" in "function" Queue(mapping::shared_queue);
     LI036 Fail "protection turned on" in "function" Function(function::protection);
@@ -274,15 +274,15 @@ fn record(
         Ok(Ruling::Inapplicable) => return,
         Ok(Ruling::Pass) => Vec::new(),
         Ok(Ruling::Problems(problems)) => problems,
-        Err(why) => return tally.of(rule.code, subject).doubt(&why),
+        Err(why) => return tally.results_for(rule.code, subject).doubt(&why),
     };
-    let results = tally.of(rule.code, subject);
+    let results = tally.results_for(rule.code, subject);
     for problem in problems {
         let finding = Finding {
             code: rule.code,
             severity: rule.severity,
             subject: subject.to_owned(),
-            problem: problem.what,
+            problem: problem.description,
             place: problem.place.unwrap_or(rule.place),
             template: problem.template,
             command: problem.command,

@@ -6,7 +6,7 @@ use super::verdict::{Ruling, Verdict, problem};
 use crate::model::{Deployment, FixedName};
 
 /// The most resources that the problem lists for one name.
-const MOST_SHOWN: usize = 3;
+const MAX_SHOWN: usize = 3;
 
 pub(super) fn fixed_names(deployment: &Deployment) -> Verdict {
     let Some(names) = &deployment.fixed_names else {
@@ -16,8 +16,11 @@ pub(super) fn fixed_names(deployment: &Deployment) -> Verdict {
         return Ok(Ruling::Pass);
     }
     let mut resources = BTreeMap::<_, Vec<&str>>::new();
-    for one in names {
-        resources.entry(&one.text).or_default().push(&one.resource);
+    for name in names {
+        resources
+            .entry(&name.text)
+            .or_default()
+            .push(&name.resource);
     }
     let places: Vec<_> = resources
         .iter()
@@ -25,12 +28,12 @@ pub(super) fn fixed_names(deployment: &Deployment) -> Verdict {
         .collect();
     let fixes: BTreeSet<_> = names
         .iter()
-        .map(|one| format!("replace {} with {}", one.text, one.instead))
+        .map(|name| format!("replace {} with {}", name.text, name.instead))
         .collect();
     // A number does not show whose account it is.
     let has_account = names
         .iter()
-        .any(|one| one.instead == FixedName::OWN_ACCOUNT);
+        .any(|name| name.instead == FixedName::OWN_ACCOUNT);
     let caution = if has_account {
         "; replace an account only if it is your own"
     } else {
@@ -51,7 +54,7 @@ pub(super) fn fixed_names(deployment: &Deployment) -> Verdict {
 
 /// Lists the first resources, and counts the others.
 fn shortened(resources: &[&str]) -> String {
-    match resources.split_at_checked(MOST_SHOWN) {
+    match resources.split_at_checked(MAX_SHOWN) {
         Some((shown, others @ [_, ..])) => {
             format!("{} and {} more", shown.join(", "), others.len())
         }

@@ -2,7 +2,7 @@
 
 use lambda_idempotency::internal::SweepNote;
 
-use super::function::{lacking, place_of_policies};
+use super::function::{lacking, policy_place};
 use super::quoting::{for_shell, for_yaml, in_quotes, is_plain};
 use super::verdict::{Problem, Ruling, Verdict, problem};
 use crate::model::{Deployment, Outbox};
@@ -16,28 +16,34 @@ pub(super) fn relay(outbox: &Outbox, deployment: &Deployment) -> Verdict {
     let Outbox { name, variable, .. } = outbox;
     // If the stack shows what the relay lacks, the fixes below are more useful than the symptom.
     if outbox.is_swept != Ok(false)
-        && let Some(what) = outbox.sweep_note.and_then(lack_of_sweeps)
+        && let Some(description) = outbox.sweep_note.and_then(describe_missing_sweeps)
     {
         let fix = format!("{SCHEDULE} # or enable its schedule, and read its log (docs/outbox.md)");
-        return Problem::new(what, fix, "").in_the("relay's events").into();
+        return Problem::new(description, fix, "")
+            .in_the("relay's events")
+            .into();
     }
     if outbox.is_swept.clone()? {
         return Ok(Ruling::Pass);
     }
     if let Some((relay, _)) = outbox.relay_lacks.first() {
         let lacks = outbox.relay_lacks.iter().map(|(_, lack)| lack);
-        let place = place_of_policies(deployment, relay, "relay's policies");
+        let place = policy_place(deployment, relay, "relay's policies");
         let mut problems = lacking(&format!("the role of its relay {relay}"), place, lacks);
         for problem in &mut problems {
-            problem.what += &format!(": {HARM}");
+            problem.description += &format!(": {HARM}");
         }
         return Ok(Ruling::Problems(problems));
     }
     if outbox.has_relay == Ok(true) {
-        let what = format!("no enabled schedule starts the relay of this outbox: {HARM}");
-        return Problem::new(what, format!("{SCHEDULE} # or enable its schedule"), "")
-            .in_the("relay's events")
-            .into();
+        let description = format!("no enabled schedule starts the relay of this outbox: {HARM}");
+        return Problem::new(
+            description,
+            format!("{SCHEDULE} # or enable its schedule"),
+            "",
+        )
+        .in_the("relay's events")
+        .into();
     }
     let sends = outbox.queues.iter().map(|queue| {
         let name = for_yaml(&format!("{queue}.QueueName"));
@@ -45,7 +51,8 @@ pub(super) fn relay(outbox: &Outbox, deployment: &Deployment) -> Verdict {
     });
     let sends: String = sends.collect();
     let relay = for_yaml(&format!("{name}Relay"));
-    let (name, variable) = (for_yaml(name), for_yaml(variable));
+    let name = for_yaml(name);
+    let variable = for_yaml(variable);
     problem(
         format!(
             "no scheduled function has this outbox in {variable}, runs Rust, and has Scan, UpdateItem and BatchWriteItem on it and sqs:SendMessage on its queues: {HARM}"
@@ -60,7 +67,7 @@ pub(super) fn relay(outbox: &Outbox, deployment: &Deployment) -> Verdict {
 }
 
 /// Describes the problem, if the table shows that no relay runs.
-fn lack_of_sweeps(note: SweepNote) -> Option<String> {
+fn describe_missing_sweeps(note: SweepNote) -> Option<String> {
     match note {
         SweepNote::Swept(_) | SweepNote::Awaited(_) => None,
         SweepNote::Stopped(age) => Some(format!(

@@ -28,7 +28,11 @@ impl Feed<'_> {
     /// Returns whether the mapping reads a FIFO queue without provisioned mode. Such a mapping takes
     /// at most ten messages, and no batching window.
     pub(super) fn has_fifo_limits(&self) -> Read<bool> {
-        let is_on_demand = self.mapping.pollers.clone().map(|one| one.is_none());
+        let is_on_demand = self
+            .mapping
+            .pollers
+            .clone()
+            .map(|pollers| pollers.is_none());
         all([self.queue.is_fifo.clone(), is_on_demand])
     }
 
@@ -46,7 +50,7 @@ impl Feed<'_> {
     }
 
     /// Returns a problem whose fix is this visibility timeout.
-    pub(super) fn hide_longer(&self, mut what: String, needed: u64) -> Problem {
+    pub(super) fn hide_longer(&self, mut description: String, needed: u64) -> Problem {
         if let Ok(Some(Redrive {
             receives: Ok(receives),
             ..
@@ -57,7 +61,7 @@ impl Feed<'_> {
                 .as_ref()
                 .is_ok_and(|kept| receives.saturating_mul(needed) >= *kept)
         {
-            what += &format!(
+            description += &format!(
                 "; the queue's retention then has to exceed {} s (LI008)",
                 receives * needed
             );
@@ -65,14 +69,15 @@ impl Feed<'_> {
         let command = self
             .queue
             .set_attributes(&format!("VisibilityTimeout={needed}"));
-        Problem::new(what, format!("VisibilityTimeout: {needed}"), command)
+        Problem::new(description, format!("VisibilityTimeout: {needed}"), command)
             .in_the("queue")
             .demanding(needed)
     }
 }
 
 pub(super) fn visibility(feed: &Feed<'_>) -> Verdict {
-    let (hidden, timeout) = (feed.queue.visibility.clone()?, feed.timeout()?);
+    let hidden = feed.queue.visibility.clone()?;
+    let timeout = feed.timeout()?;
     // If the batching window is unknown, assume none. A visibility timeout that is too short
     // without a window is too short with any.
     let window = feed.window().unwrap_or(0);
@@ -80,10 +85,10 @@ pub(super) fn visibility(feed: &Feed<'_>) -> Verdict {
     if hidden >= needed {
         return feed.window().map(|_| Ruling::Pass);
     }
-    let what = format!(
+    let description = format!(
         "the visibility timeout is {hidden} s where {needed} s are needed, {TIMEOUTS_IN_VISIBILITY} times the \
          function's timeout of {timeout} s and the window of {window} s: messages come back while they run, and each \
          delivery counts toward maxReceiveCount"
     );
-    feed.hide_longer(what, needed).into()
+    feed.hide_longer(description, needed).into()
 }

@@ -10,9 +10,8 @@ const YAML_WORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "fals
 
 /// Returns whether no character of this name means anything to a shell or to YAML.
 pub(super) fn is_plain(name: &str) -> bool {
-    let is_plain = |one: char| one.is_ascii_alphanumeric() || "_-.".contains(one);
-    name.starts_with(|one: char| one.is_ascii_alphabetic() || one == '_')
-        && name.chars().all(is_plain)
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
+    name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') && name.chars().all(is_plain)
 }
 
 /// Returns the text as one argument for a POSIX shell.
@@ -34,11 +33,12 @@ pub(super) fn for_yaml(name: &str) -> String {
 /// Returns the name as a string that both JSON and YAML read. It also escapes `;` and `#`, which
 /// separate the lines and the comment of a fix, and `'`, so that a shell needs no further escapes.
 pub(super) fn in_quotes(name: &str) -> String {
-    let escaped = name.chars().map(|one| {
-        let is_visible = one == ' ' || one.is_ascii_graphic() || one.is_alphanumeric();
-        match u16::try_from(one) {
-            Ok(code) if !is_visible || "\"\\';#".contains(one) => format!("\\u{code:04x}"),
-            _ => one.to_string(),
+    let escaped = name.chars().map(|character| {
+        let is_visible =
+            character == ' ' || character.is_ascii_graphic() || character.is_alphanumeric();
+        match u16::try_from(character) {
+            Ok(code) if !is_visible || "\"\\';#".contains(character) => format!("\\u{code:04x}"),
+            _ => character.to_string(),
         }
     });
     format!("\"{}\"", escaped.collect::<String>())

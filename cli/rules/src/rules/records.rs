@@ -90,7 +90,8 @@ pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
         }
         return Ok(Ruling::Pass);
     }
-    let (variable, value) = (&function.retention_variable, needed.div_ceil(unit));
+    let variable = &function.retention_variable;
+    let value = needed.div_ceil(unit);
     Problem::new(
         format!(
             "the retention of records is {}, and messages can come back for {}: the last ones run again",
@@ -109,7 +110,8 @@ pub(super) fn assumption(function: &Function) -> Option<String> {
     if !function.keeps_records {
         return None;
     }
-    let (name, variable) = (&function.name, &function.retention_variable);
+    let name = &function.name;
+    let variable = &function.retention_variable;
     let Some(value) = function.retention.clone().ok()? else {
         let kept = period(Retention::default().as_secs());
         return Some(format!(
@@ -188,7 +190,7 @@ pub(super) fn key(table: &Table) -> Verdict {
 }
 
 pub(super) fn time_to_live(table: &Table) -> Verdict {
-    let (what, caveat) = match table.ttl.clone()? {
+    let (description, caveat) = match table.ttl.clone()? {
         Some(attribute) if attribute == TTL => return Ok(Ruling::Pass),
         Some(attribute) => (
             format!(
@@ -208,7 +210,7 @@ pub(super) fn time_to_live(table: &Table) -> Verdict {
         ),
     };
     Problem::new(
-        what,
+        description,
         format!("TimeToLiveSpecification: {{ AttributeName: {TTL}, Enabled: true }}{caveat}"),
         format!(
             "aws dynamodb update-time-to-live --table-name {} --time-to-live-specification \

@@ -38,7 +38,7 @@ fn retention(mapping: &Mapping) -> Read<u64> {
 }
 
 /// Returns the seconds that a batch takes if each attempt times out.
-fn time_of(retries: u64, timeout: u64) -> u64 {
+fn total_retry_seconds(retries: u64, timeout: u64) -> u64 {
     (retries + 1) * timeout
 }
 
@@ -49,9 +49,9 @@ fn fitting_age(kept: u64) -> u64 {
 }
 
 /// Returns a problem whose fix is this age.
-fn needs_age(what: String, mapping: &Mapping, age: u64) -> Problem {
+fn needs_age(description: String, mapping: &Mapping, age: u64) -> Problem {
     Problem::new(
-        what,
+        description,
         format!("MaximumRecordAgeInSeconds: {age}"),
         update(mapping, &format!("--maximum-record-age-in-seconds {age}")),
     )
@@ -59,9 +59,9 @@ fn needs_age(what: String, mapping: &Mapping, age: u64) -> Problem {
 }
 
 /// Returns a problem whose fix is this number of retries.
-fn needs_retries(what: String, mapping: &Mapping, retries: u64) -> Problem {
+fn needs_retries(description: String, mapping: &Mapping, retries: u64) -> Problem {
     Problem::new(
-        what,
+        description,
         format!("MaximumRetryAttempts: {retries}"),
         update(mapping, &format!("--maximum-retry-attempts {retries}")),
     )
@@ -71,7 +71,7 @@ fn needs_retries(what: String, mapping: &Mapping, retries: u64) -> Problem {
 fn gives_up_in_time(mapping: &Mapping, function: &Function) -> Verdict {
     let retrying = mapping.stream.retries.clone().and_then(|retries| {
         retries
-            .map(|retries| Ok(time_of(retries, function.effective_timeout()?)))
+            .map(|retries| Ok(total_retry_seconds(retries, function.effective_timeout()?)))
             .transpose()
     });
     let is_in_time = |limit: Read<Option<u64>>| {
@@ -85,10 +85,10 @@ fn gives_up_in_time(mapping: &Mapping, function: &Function) -> Verdict {
         return Ok(Ruling::Pass);
     }
     let kept = retention(mapping)?;
-    let what = format!(
+    let description = format!(
         "the stream keeps records for {kept} s, and the limits let Lambda repeat a batch at least as long: the shard waits until they are lost"
     );
-    needs_age(what, mapping, fitting_age(kept))
+    needs_age(description, mapping, fitting_age(kept))
         .demanding(u64::MAX - kept)
         .into()
 }
@@ -97,8 +97,9 @@ pub(super) fn gives_up(mapping: &Mapping, function: &Function) -> Verdict {
     if is_limited(mapping)? {
         return gives_up_in_time(mapping, function);
     }
-    let what = "Lambda repeats a failing batch until its records expire, and the shard waits";
-    let mut problem = needs_retries(what.to_owned(), mapping, SUGGESTED_RETRIES);
+    let description =
+        "Lambda repeats a failing batch until its records expire, and the shard waits";
+    let mut problem = needs_retries(description.to_owned(), mapping, SUGGESTED_RETRIES);
     // A limit alone would lose the records that it gives up.
     if mapping.stream.has_destination != Ok(true) {
         problem.template += &format!("; {DESTINATION}");
@@ -122,11 +123,11 @@ pub(super) fn outlasts_a_crash(mapping: &Mapping, function: &Function) -> Verdic
 fn retries_for_a_crash(mapping: &Mapping) -> Verdict {
     match mapping.stream.retries.clone()? {
         Some(retries) if retries < RETRIES_FOR_A_CRASH => {
-            let what = format!(
+            let description = format!(
                 "a crash can cost {RETRIES_FOR_A_CRASH} retries, and the mapping allows {retries}: Lambda may give up \
                  healthy records"
             );
-            needs_retries(what, mapping, RETRIES_FOR_A_CRASH).into()
+            needs_retries(description, mapping, RETRIES_FOR_A_CRASH).into()
         }
         _ => Ok(Ruling::Pass),
     }
@@ -140,23 +141,25 @@ fn age_for_a_crash(mapping: &Mapping, function: &Function) -> Verdict {
     if age >= 2 * timeout {
         return Ok(Ruling::Pass);
     }
-    let what = format!(
+    let description = format!(
         "after a crash, records wait for their claims for up to the timeout of {timeout} s, and Lambda \
          gives them up at an age of {age} s, perhaps before they can run again"
     );
     let needed = (2 * timeout).max(*RECORD_AGE.start());
-    needs_age(what, mapping, needed).demanding(needed).into()
+    needs_age(description, mapping, needed)
+        .demanding(needed)
+        .into()
 }
 
-pub(super) fn of_records(mapping: &Mapping, _: &Function) -> Verdict {
+pub(super) fn feedback_loop(mapping: &Mapping, _: &Function) -> Verdict {
     let Source::Stream(Stream {
-        is_of_records: Some(is_of_records),
+        is_of_records: Some(reads_own_table),
         ..
     }) = &mapping.source
     else {
         return Ok(Ruling::Inapplicable);
     };
-    if !is_of_records.clone()? {
+    if !reads_own_table.clone()? {
         return Ok(Ruling::Pass);
     }
     problem(
@@ -178,13 +181,13 @@ pub(super) fn destination(mapping: &Mapping, _: &Function) -> Verdict {
     if mapping.stream.has_destination.clone()? {
         return Ok(Ruling::Pass);
     }
-    let what = if is_queue == Ok(true) {
+    let description = if is_queue == Ok(true) {
         "in queue mode, the broker drops a failing record after five deliveries by default, and no one is told: it is lost"
     } else {
         "Lambda gives up a failing batch, and no one is told: its records are lost"
     };
     problem(
-        what.to_owned(),
+        description.to_owned(),
         DESTINATION,
         update(mapping, DESTINATION_OPTION),
     )

@@ -14,7 +14,7 @@ pub(super) enum Ruling {
 
 #[derive(Default)]
 pub(super) struct Problem {
-    pub(super) what: String,
+    pub(super) description: String,
     pub(super) template: String,
     pub(super) command: String,
     pub(super) place: Option<&'static str>,
@@ -25,12 +25,12 @@ pub(super) struct Problem {
 impl Problem {
     /// Creates a problem with its fix: the lines of a template, and a command or nothing.
     pub(super) fn new(
-        what: String,
+        description: String,
         template: impl Into<String>,
         command: impl Into<String>,
     ) -> Self {
         Self {
-            what,
+            description,
             template: template.into(),
             command: command.into(),
             ..Self::default()
@@ -66,16 +66,17 @@ impl From<Problem> for Verdict {
 
 /// Returns a verdict of one plain problem.
 pub(super) fn problem(
-    what: String,
+    description: String,
     template: impl Into<String>,
     command: impl Into<String>,
 ) -> Verdict {
-    Problem::new(what, template, command).into()
+    Problem::new(description, template, command).into()
 }
 
 /// Combines verdicts. If one could not be checked, the problems of the others are still reported.
 pub(super) fn together(verdicts: impl IntoIterator<Item = Verdict>) -> Verdict {
-    let (mut problems, mut otherwise) = (Vec::new(), Ok(Ruling::Pass));
+    let mut problems = Vec::new();
+    let mut otherwise = Ok(Ruling::Pass);
     for verdict in verdicts {
         match verdict {
             Ok(Ruling::Problems(found)) => problems.extend(found),
