@@ -38,10 +38,10 @@ impl Signs {
                 is_certain: true,
             });
         }
-        let is_marked = |one: &Self| one.has_table || one.declared == Some(true);
+        let is_marked = |signs: &Self| signs.has_table || signs.declared == Some(true);
         let others_have_tables = all
             .iter()
-            .any(|one| one.has_table && one.excluded().is_none());
+            .any(|signs| signs.has_table && signs.excluded().is_none());
         (!is_marked(self) && others_have_tables).then(|| Exclusion {
             why: format!("unlike other functions it has no variable {}, so it may not use the crate; {advice}", settings.table_variable),
             is_certain: false,
@@ -50,7 +50,9 @@ impl Signs {
 
     /// Returns whether a runtime is for a language other than Rust.
     pub fn is_other_language(runtime: &str) -> bool {
-        OTHER_LANGUAGES.iter().any(|one| runtime.starts_with(one))
+        OTHER_LANGUAGES
+            .iter()
+            .any(|language| runtime.starts_with(language))
     }
 
     pub(crate) fn excluded(&self) -> Option<String> {

@@ -306,7 +306,7 @@ impl Outbox {
         mut values: impl Iterator<Item = &'a str>,
     ) -> Read<bool> {
         if function.to_ascii_lowercase().contains("relay")
-            || values.any(|one| one.eq_ignore_ascii_case("relay"))
+            || values.any(|value| value.eq_ignore_ascii_case("relay"))
         {
             return Ok(true);
         }
