@@ -99,8 +99,8 @@ impl Args {
                 };
             }
             // The first line says what is wrong; the rest is usage, which `--help` has too.
-            let told = error.to_string();
-            let first = one_line(told.lines().next().unwrap_or(&told));
+            let message = error.to_string();
+            let first = one_line(message.lines().next().unwrap_or(&message));
             eprintln!("{first} (see --help)");
             ExitCode::from(super::UNUSABLE)
         })

@@ -26,7 +26,7 @@ pub(crate) fn in_event(json: &str) -> Vec<PaymentInBody> {
         records: Vec<&'a RawValue>,
     }
     let event: Result<Event<'_>, _> = serde_json::from_str(json);
-    let records = event.map(|event| event.records).unwrap_or_default();
+    let records = event.map_or_default(|event| event.records);
     records
         .into_iter()
         .map(|record| {

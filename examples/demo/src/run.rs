@@ -20,7 +20,7 @@ const INVOCATION: Duration = Duration::from_secs(3);
 /// The time that each message adds, so that a large batch is not cut off on a slow machine.
 const PER_MESSAGE: Duration = Duration::from_millis(20);
 /// Lambda's own limit, which is that of functions on Managed Instances.
-const LONGEST_INVOCATION: Duration = Duration::from_secs(90 * 60);
+const MAX_INVOCATION: Duration = Duration::from_mins(90);
 
 /// Requests by operation, including the retries of the AWS SDK.
 pub(crate) type Operations = BTreeMap<String, u64>;
@@ -131,7 +131,7 @@ impl Runner {
             return Err("not an SQS event: its array `Records` is empty".to_owned());
         }
         let time = PER_MESSAGE.saturating_mul(u32::try_from(batch.len()).unwrap_or(u32::MAX));
-        let time = (INVOCATION + time).min(LONGEST_INVOCATION);
+        let time = (INVOCATION + time).min(MAX_INVOCATION);
         let context = sqs::context(SystemTime::now() + time);
         let response = self.service.process(batch, &context).await;
         let response = response.map_err(|error| format!("{error:#}"))?;

@@ -35,7 +35,7 @@ impl Store {
                  leave one of them out"
             ),
             (Some(endpoint), None) => Ok(Self {
-                client: client_of(&endpoint),
+                client: client_for(&endpoint),
                 place: format!("the DynamoDB at {endpoint}"),
                 server: None,
             }),
@@ -103,7 +103,7 @@ fn endpoint() -> anyhow::Result<Option<String>> {
     Ok(Some(endpoint))
 }
 
-fn client_of(endpoint: &str) -> Client {
+fn client_for(endpoint: &str) -> Client {
     let region = ["AWS_REGION", "AWS_DEFAULT_REGION"]
         .into_iter()
         .find_map(|name| std::env::var(name).ok().filter(|region| !region.is_empty()))

@@ -14,12 +14,17 @@ pub(crate) fn wrap(json: &str) -> Option<Value> {
         _ if has("Records") || has("records") || has("requestContext") => return None,
         // The output of `aws sqs receive-message`.
         (_, Value::Array(messages)) => {
-            let bodies = messages.iter().filter_map(|one| one["Body"].as_str());
+            let bodies = messages
+                .iter()
+                .filter_map(|message| message["Body"].as_str());
             bodies.map(record).collect()
         }
         (Value::Array(elements), _) if elements.iter().all(Value::is_object) => {
             let elements: Vec<&RawValue> = serde_json::from_str(json).ok()?;
-            elements.iter().map(|one| record(one.get())).collect()
+            elements
+                .iter()
+                .map(|element| record(element.get()))
+                .collect()
         }
         (Value::Object(members), _) if members.is_empty() => return None,
         (Value::Object(_) | Value::Array(_), _) => vec![record(json.trim())],

@@ -110,7 +110,7 @@ async fn column(scene: &Scene, design: Design) -> anyhow::Result<Column> {
     let calm = record::play(design, record::Trouble::None).await?;
     let places: Vec<(&Place, _)> = scene.places.iter().zip(design.requests()).collect();
     let plan = places
-        .chunk_by(|one, next| one.1 == next.1)
+        .chunk_by(|place, next| place.1 == next.1)
         .map(|same| Arrow {
             role: same[0]
                 .1

@@ -118,7 +118,9 @@ impl Recorder {
     fn deliver(&mut self, minutes: u64) -> Work {
         self.lab.advance(Duration::from_mins(minutes));
         self.receives += 1;
-        let (lab, design, who) = (self.lab.clone(), self.design, self.receives);
+        let lab = self.lab.clone();
+        let design = self.design;
+        let who = self.receives;
         self.events.push(Event::Deliver { who, minutes });
         Box::pin(async move { design.invoke(&lab, who.try_into()?).await })
     }
@@ -131,7 +133,7 @@ impl Recorder {
         let history = wire.history();
         let arrived = history
             .iter()
-            .filter_map(|one| Some((one, one.arrival.as_ref()?)));
+            .filter_map(|exchange| Some((exchange, exchange.arrival.as_ref()?)));
         for (exchange, arrival) in arrived.skip(requests(&self.events).count()) {
             let mut request = request(exchange, arrival).map_err(Error::from_boxed)?;
             request.result = words::result(&request, &self.events);

@@ -29,8 +29,8 @@ pub(super) fn event(ended: &Ended) -> io::Result<()> {
     let requests = count(ended.requests.values().sum::<u64>(), "request");
     let answer = match &ended.answer {
         Ok(response) => {
-            let what = comes_back(response.unfinished, ended.messages.len());
-            format!("{what} ({requests}) {}", response.json)
+            let summary = comes_back(response.unfinished, ended.messages.len());
+            format!("{summary} ({requests}) {}", response.json)
         }
         Err(error) if ended.is_refused() => error.clone(),
         Err(error) => format!("the invocation fails: {error} ({requests})"),
@@ -66,7 +66,7 @@ fn why(message: &MessageEnded) -> String {
             None => "done by an earlier delivery".to_owned(),
         };
     }
-    let told = match (message.report.outcome, message.report.reason) {
+    let explanation = match (message.report.outcome, message.report.reason) {
         (Outcome::Skipped, _) => "by a rule of the function",
         (Outcome::Completed, Some(Reason::Stale)) => "stale: a newer version exists",
         (_, Some(Reason::Group)) => "group: a message before it in its group is not done",
@@ -75,7 +75,7 @@ fn why(message: &MessageEnded) -> String {
         (_, Some(reason)) => reason.as_str(),
         (_, None) => "",
     };
-    told.to_owned()
+    explanation.to_owned()
 }
 
 fn comes_back(unfinished: usize, messages: usize) -> String {

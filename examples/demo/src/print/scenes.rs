@@ -26,7 +26,8 @@ pub(super) fn steps(scene: &Scene) -> io::Result<()> {
         let mut parts = vec![outcome(step)];
         parts.extend(step.calls.map(|calls| count(calls, "call")));
         parts.extend((number == scene.steps.len()).then(|| verdict(scene)));
-        let (text, end) = (step.text, parts.join(", "));
+        let text = step.text;
+        let end = parts.join(", ");
         let [before, after] = [step.before, step.after].map(dollars);
         writeln!(stdout(), "    {text:40}  {before:>3} -> {after:4}  {end}")?;
     }
@@ -47,7 +48,7 @@ fn outcome(step: &Step) -> String {
     match (step.outcomes.as_slice(), step.comes_back) {
         _ if step.is_crash => "crash".to_owned(),
         (_, None) => "in progress".to_owned(),
-        ([one], _) => named(*one),
+        ([only], _) => named(*only),
         (all, Some(back)) => {
             let outcomes = tally(all.iter().copied());
             format!("{outcomes}; {back} of {} back", all.len())

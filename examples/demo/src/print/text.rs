@@ -28,10 +28,10 @@ pub(super) fn title(event: &str) -> String {
 }
 
 /// Writes `1 message`, `2 messages`.
-pub(super) fn count(number: impl ToString, what: &str) -> String {
+pub(super) fn count(number: impl ToString, noun: &str) -> String {
     let number = number.to_string();
     let plural = if number == "1" { "" } else { "s" };
-    format!("{number} {what}{plural}")
+    format!("{number} {noun}{plural}")
 }
 
 /// Counts outcomes in the order in which they first appear: `2 completed, 1 failed (decode)`.

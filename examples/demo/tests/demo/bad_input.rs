@@ -12,10 +12,10 @@ use crate::runs::{Lines, demo, event, output, stderr, stdout};
 /// Exits with 2, says why in one line, and prints nothing else.
 fn is_refused(command: Command, why: &str) {
     let output = output(command);
-    let told = stderr(&output);
-    assert_eq!(output.status.code(), Some(2), "{told}");
-    assert_eq!(told.lines().count(), 1, "{told}");
-    assert!(told.contains(why), "{why:?} is not in {told:?}");
+    let printed = stderr(&output);
+    assert_eq!(output.status.code(), Some(2), "{printed}");
+    assert_eq!(printed.lines().count(), 1, "{printed}");
+    assert!(printed.contains(why), "{why:?} is not in {printed:?}");
     assert_eq!(stdout(&output), "");
 }
 
@@ -101,7 +101,7 @@ fn json_that_is_no_sqs_event_is_shown_with_its_error_and_the_rest_goes_on() {
     }
     arguments.push(event("01"));
 
-    let lines = Lines::of_unusable(demo(&arguments));
+    let lines = Lines::run_unusable(demo(&arguments));
 
     for (name, _) in files {
         assert_eq!(lines.answer(name)["response"], Value::Null, "{name}");
@@ -116,7 +116,7 @@ fn not_an_event(json: &str) -> (String, Value) {
     let directory = TempDir::new().expect("a directory");
     let path = directory.path().join("given.json");
     fs::write(&path, json).expect("a file");
-    let lines = Lines::of_unusable(demo([&path]));
+    let lines = Lines::run_unusable(demo([&path]));
     let answer = lines.answer("given.json");
     let error = answer["error"].as_str().expect("an error").to_owned();
     (error, answer["wrapped"].clone())
@@ -124,7 +124,7 @@ fn not_an_event(json: &str) -> (String, Value) {
 
 #[test]
 fn what_is_no_event_is_named_and_ends_with_an_exit_code() {
-    for (json, what) in [
+    for (json, part) in [
         ("{}", "no array `Records`"),
         ("[]", "it is an array"),
         ("null", "no array `Records`"),
@@ -137,7 +137,7 @@ fn what_is_no_event_is_named_and_ends_with_an_exit_code() {
         (r#"{"requestContext": {}}"#, "no array `Records`"),
     ] {
         let (error, wrapped) = not_an_event(json);
-        assert!(error.contains(what), "{what:?} is not in {error:?}");
+        assert!(error.contains(part), "{part:?} is not in {error:?}");
         assert_eq!(wrapped, Value::Null, "{json}");
     }
 }
@@ -150,7 +150,7 @@ fn a_bare_body_gets_the_event_to_wrap_it_in_and_that_event_runs() {
         "Type": "Notification", "MessageId": "n-1",
         "TopicArn": "arn:aws:sns:eu-central-1:123456789012:payments", "Message": payment,
     });
-    let of_event_bridge = json!({
+    let event_bridge_event = json!({
         "id": "e-1", "detail-type": "Payment", "source": "shop",
         "detail": { "payment_id": "p-1", "account": "1042", "amount": 4000 },
     });
@@ -159,7 +159,7 @@ fn a_bare_body_gets_the_event_to_wrap_it_in_and_that_event_runs() {
         payment.to_owned(),
         json!(payment).to_string(),
         notification.to_string(),
-        of_event_bridge.to_string(),
+        event_bridge_event.to_string(),
         record.to_string(),
         json!([record]).to_string(),
         format!("[{payment}]"),
@@ -170,7 +170,7 @@ fn a_bare_body_gets_the_event_to_wrap_it_in_and_that_event_runs() {
         let directory = TempDir::new().expect("a directory");
         let path = directory.path().join("wrapped.json");
         fs::write(&path, wrapped.to_string()).expect("a file");
-        let lines = Lines::of(demo([&path]));
+        let lines = Lines::run(demo([&path]));
         assert_eq!(lines.outcomes("wrapped.json"), ["completed"], "{json}");
         assert_eq!(lines.ledger()["payments"], 1);
     }
@@ -188,12 +188,12 @@ fn the_proposed_event_is_printed_on_a_line_of_its_own_without_control_characters
 
     assert_eq!(output.status.code(), Some(2));
     assert!(stderr(&output).contains("not an SQS event"));
-    let told = stdout(&output);
-    let event = told.lines().find(|line| line.starts_with('{'));
+    let printed = stdout(&output);
+    let event = printed.lines().find(|line| line.starts_with('{'));
     let event: Value = serde_json::from_str(event.expect("the event")).expect("JSON");
     let body = event["Records"][0]["body"].as_str().expect("a body");
     assert_eq!(body, "{\"payment_id\": \"\u{9b}31m\"}");
-    assert!(!told.contains('\u{9b}'), "{told:?}");
+    assert!(!printed.contains('\u{9b}'), "{printed:?}");
 }
 
 #[test]
@@ -210,11 +210,11 @@ fn no_output_has_a_character_that_controls_the_terminal_or_turns_the_line() {
         fs::write(&path, content.to_string()).expect("a file");
         for option in ["--verbose", "--json", &format!("--{ODD}")] {
             let output = output(demo([Path::new(option), &path]));
-            let told = format!("{}{}", stdout(&output), stderr(&output));
-            assert!(!told.contains(['\u{202e}', '\u{9b}']), "{told:?}");
+            let printed = format!("{}{}", stdout(&output), stderr(&output));
+            assert!(!printed.contains(['\u{202e}', '\u{9b}']), "{printed:?}");
             assert!(
-                told.contains(r"a\u202eb\u009bc") || told.contains("a\u{fffd}b"),
-                "{told:?}"
+                printed.contains(r"a\u202eb\u009bc") || printed.contains("a\u{fffd}b"),
+                "{printed:?}"
             );
         }
     }
@@ -229,10 +229,10 @@ fn without_a_message_there_is_no_empty_ledger() {
     let output = output(demo([&path]));
 
     assert_eq!(output.status.code(), Some(2));
-    let told = stdout(&output);
-    assert!(told.contains("not an SQS event"), "{told}");
+    let printed = stdout(&output);
+    assert!(printed.contains("not an SQS event"), "{printed}");
     for part in ["LEDGER", "REQUESTS"] {
-        assert!(!told.contains(part), "{part:?} is in {told}");
+        assert!(!printed.contains(part), "{part:?} is in {printed}");
     }
 }
 
@@ -260,7 +260,7 @@ fn event_files_with_a_byte_order_mark_are_read() {
     ] {
         let path = directory.path().join("encoded.json");
         fs::write(&path, bytes).expect("a file");
-        let lines = Lines::of(demo([&path]));
+        let lines = Lines::run(demo([&path]));
         assert_eq!(lines.ledger()["accounts"]["größer 💶"], 4_000);
     }
 }

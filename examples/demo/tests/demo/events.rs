@@ -111,7 +111,7 @@ fn every_event_has_its_outcomes_and_the_ledger_is_exact() {
 #[test]
 fn the_response_lists_what_comes_back_and_nothing_else() {
     let files = ["01", "04", "08"].map(event);
-    let lines = Lines::of(demo(files));
+    let lines = Lines::run(demo(files));
 
     let clean = lines.answer("01-first-delivery.json");
     assert_eq!(clean["response"], json!({ "batchItemFailures": [] }));
@@ -133,13 +133,13 @@ fn the_response_lists_what_comes_back_and_nothing_else() {
 
 #[test]
 fn a_first_delivery_takes_two_requests_and_a_duplicate_one() {
-    let first = Lines::of(demo([event("01")]));
+    let first = Lines::run(demo([event("01")]));
     assert_eq!(
         first.requests()["by_operation"],
         json!({ "PutItem": 1, "TransactWriteItems": 1 })
     );
 
-    let then_duplicate = Lines::of(demo([event("01"), event("02")]));
+    let then_duplicate = Lines::run(demo([event("01"), event("02")]));
     assert_eq!(
         then_duplicate.requests()["by_operation"],
         json!({ "PutItem": 2, "TransactWriteItems": 1 })
@@ -151,9 +151,9 @@ fn a_panic_is_one_line_on_standard_error_and_none_in_the_json() {
     let output = output(demo([event("17").as_os_str(), "--json".as_ref()]));
 
     assert!(output.status.success());
-    let told = stderr(&output);
-    assert_eq!(told.lines().count(), 1, "{told}");
-    assert!(told.contains("simulated panic"), "{told}");
+    let printed = stderr(&output);
+    assert_eq!(printed.lines().count(), 1, "{printed}");
+    assert!(printed.contains("simulated panic"), "{printed}");
     for line in stdout(&output).lines() {
         serde_json::from_str::<Value>(line).expect("every line is JSON");
     }
@@ -171,8 +171,8 @@ fn text(output: &Output) -> String {
 
 #[test]
 fn a_named_event_has_a_line_per_message() {
-    let told = table(demo([event("04")]));
-    let rows: Vec<&str> = told
+    let printed = table(demo([event("04")]));
+    let rows: Vec<&str> = printed
         .lines()
         .skip_while(|line| *line != "04-partial-failure")
         .skip(1)
@@ -195,42 +195,42 @@ fn a_named_event_has_a_line_per_message() {
         "each payment took effect once",
         "PutItem",
     ] {
-        assert!(told.contains(part), "{part:?} is not in {told}");
+        assert!(printed.contains(part), "{part:?} is not in {printed}");
     }
 }
 
 #[test]
 fn a_duplicate_names_the_message_that_paid() {
-    let told = table(demo(["01", "02", "03", "15"].map(event)));
+    let printed = table(demo(["01", "02", "03", "15"].map(event)));
     for part in [
         "p-1001     4000  duplicate    paid by an earlier delivery of it",
         "p-1002     2500  duplicate    paid by 5eb6f1df…",
         "p-1001     4000  duplicate    paid by a62f45fa…",
     ] {
-        assert!(told.contains(part), "{part:?} is not in {told}");
+        assert!(printed.contains(part), "{part:?} is not in {printed}");
     }
-    assert!(!told.contains("PAID TWICE"), "{told}");
+    assert!(!printed.contains("PAID TWICE"), "{printed}");
 }
 
 #[test]
 fn a_payment_that_a_weaker_key_pays_twice_is_marked() {
     let mut command = demo(["01", "02", "15"].map(event));
     command.args(["--key", "message-id"]);
-    let told = table(command);
-    let marked: Vec<&str> = told
+    let printed = table(command);
+    let marked: Vec<&str> = printed
         .lines()
         .filter(|line| line.contains("PAID TWICE"))
         .collect();
-    assert_eq!(marked.len(), 1, "{told}");
-    assert!(marked[0].contains("0e93c4ff…"), "{told}");
-    assert!(marked[0].contains("first by a62f45fa…"), "{told}");
-    assert!(told.contains("Paid more than once: p-1001"), "{told}");
+    assert_eq!(marked.len(), 1, "{printed}");
+    assert!(marked[0].contains("0e93c4ff…"), "{printed}");
+    assert!(marked[0].contains("first by a62f45fa…"), "{printed}");
+    assert!(printed.contains("Paid more than once: p-1001"), "{printed}");
 }
 
 #[test]
 fn json_lines_carry_the_errors_text_and_its_reason() {
     let name = "06-malformed-beside-good.json";
-    let lines = Lines::of(demo([event("06")]));
+    let lines = Lines::run(demo([event("06")]));
     let messages = lines.messages(name);
     assert_eq!(messages[0]["error"], Value::Null);
     for (at, part) in [(3, "`body` is not a string"), (6, "payment_id")] {
@@ -241,9 +241,9 @@ fn json_lines_carry_the_errors_text_and_its_reason() {
 
 #[test]
 fn without_names_each_event_has_one_line_in_columns() {
-    let told = text(&PLAIN);
+    let printed = text(&PLAIN);
     let after = |line: &&str| !line.starts_with("EVENT ");
-    let lines: Vec<&str> = told.lines().skip_while(after).collect();
+    let lines: Vec<&str> = printed.lines().skip_while(after).collect();
     let heading = lines.first().expect("a heading");
     let column = heading.find("OUTCOMES").expect("a column");
     let events: Vec<&str> = lines[1..]
@@ -251,7 +251,7 @@ fn without_names_each_event_has_one_line_in_columns() {
         .copied()
         .take_while(|line| !line.is_empty())
         .collect();
-    assert_eq!(events.len(), EXPECTED.len() + 1, "{told}");
+    assert_eq!(events.len(), EXPECTED.len() + 1, "{printed}");
     for (line, outcomes) in events.iter().zip([
         "1 completed",
         "1 duplicate",
@@ -262,22 +262,22 @@ fn without_names_each_event_has_one_line_in_columns() {
     ]) {
         assert_eq!(&line[column..], outcomes, "{line}");
     }
-    assert!(told.contains("\n19-fifty-messages  "), "{told}");
+    assert!(printed.contains("\n19-fifty-messages  "), "{printed}");
     for part in [
         "LEDGER    71 payments, $324.99; 5 accounts, $324.99: each payment took effect once",
         "REQUESTS  154 for 92 messages:",
     ] {
-        assert!(told.contains(part), "{part:?} is not in {told}");
+        assert!(printed.contains(part), "{part:?} is not in {printed}");
     }
-    assert!(!told.contains("p-1001"), "{told}");
+    assert!(!printed.contains("p-1001"), "{printed}");
 }
 
 #[test]
 #[ignore = "long: `.ci/run sizes` runs it"]
 fn verbose_adds_the_messages_of_all_events() {
-    let told = table(demo(["--verbose"]));
+    let printed = table(demo(["--verbose"]));
     for part in ["a62f45fa…  p-1001", "simulated error", "account 1042"] {
-        assert!(told.contains(part), "{part:?} is not in {told}");
+        assert!(printed.contains(part), "{part:?} is not in {printed}");
     }
 }
 
@@ -289,8 +289,8 @@ fn the_readme_shows_what_the_demo_prints() {
         .find(|block| block.contains("Crash between effect and marker"))
         .and_then(|block| block.split("```").next())
         .expect("a sample with the crash");
-    let told = text(&PLAIN);
+    let printed = text(&PLAIN);
     for line in shown.lines() {
-        assert!(told.contains(line), "{line:?} is not in {told}");
+        assert!(printed.contains(line), "{line:?} is not in {printed}");
     }
 }

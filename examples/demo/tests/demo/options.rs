@@ -14,8 +14,8 @@ fn in_a_kept_database_the_second_run_finds_everything_done() {
     let file = directory.path().join("kept.db");
     let arguments = [OsStr::new("--keep"), file.as_os_str()];
 
-    let first = Lines::of(demo(arguments));
-    let second = Lines::of(demo(arguments));
+    let first = Lines::run(demo(arguments));
+    let second = Lines::run(demo(arguments));
 
     assert_eq!(first.ledger(), second.ledger());
     assert_eq!(second.ledger()["payments"], 71);
@@ -35,7 +35,7 @@ fn in_a_kept_database_the_second_run_finds_everything_done() {
 fn the_message_id_as_key_lets_a_redrive_take_effect_again() {
     let files = ["01", "02", "15"].map(event);
 
-    let by_payment = Lines::of(demo(&files));
+    let by_payment = Lines::run(demo(&files));
     assert_eq!(
         by_payment.all_outcomes(),
         ["completed", "duplicate", "duplicate"]
@@ -44,7 +44,7 @@ fn the_message_id_as_key_lets_a_redrive_take_effect_again() {
 
     let mut command = demo(&files);
     command.args(["--key", "message-id"]);
-    let by_message = Lines::of(command);
+    let by_message = Lines::run(command);
     assert_eq!(
         by_message.all_outcomes(),
         ["completed", "duplicate", "completed"]
@@ -64,7 +64,7 @@ fn the_message_id_as_key_lets_a_redrive_take_effect_again() {
 fn another_pointer_can_be_the_key() {
     let mut command = demo([event("03")]);
     command.args(["--key", "/nowhere"]);
-    let lines = Lines::of(command);
+    let lines = Lines::run(command);
     assert_eq!(
         lines.outcomes("03-duplicate-in-one-batch.json"),
         ["failed key"; 3]
@@ -77,7 +77,7 @@ fn a_store_at_an_endpoint_is_used_in_place_of_the_embedded_one() {
     let run = || {
         let mut command = demo([event("01")]);
         command.env("AWS_ENDPOINT_URL_DYNAMODB", server.endpoint());
-        Lines::of(command)
+        Lines::run(command)
     };
 
     assert_eq!(run().all_outcomes(), ["completed"]);

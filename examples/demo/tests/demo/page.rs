@@ -75,13 +75,13 @@ impl Run {
 
     fn is_explained(&self) -> bool {
         let all = self.requests();
-        let of = |who| all.iter().filter(move |request| request.who == who);
+        let sent_by = |who| all.iter().filter(move |request| request.who == who);
         let pairs = || all.windows(2).map(|pair| (pair[0], pair[1]));
         let paying = pairs().filter(|(before, after)| after.balance > before.balance);
         let payers: Vec<u32> = paying.map(|(_, request)| request.who).collect();
         // The state at the check of the second delivery.
-        let found = of(2).next().map(|check| check.state());
-        let skips = of(2).count() == 1;
+        let found = sent_by(2).next().map(|check| check.state());
+        let skips = sent_by(2).count() == 1;
         let copy = pairs().find(|(lost, copy)| {
             !lost.answered && (lost.who, &lost.role) == (copy.who, &copy.role)
         });
@@ -105,7 +105,7 @@ impl Run {
             "Nothing is paid or marked done, so the next delivery does both." => {
                 matches!(found, Some(("none" | "claimed", 0)))
                     && payers == [2]
-                    && of(2).any(|request| request.record == "done")
+                    && sent_by(2).any(|request| request.record == "done")
             }
             "Both deliveries check before either marks it done, so both pay." => {
                 all[0].who == 1 && found == Some(("none", 0)) && payers == [2, 1]
@@ -194,11 +194,14 @@ fn the_takeaway_from_each_fault_is_true() {
     for scene in &*SCENES {
         for (at, fault) in scene.faults.iter().enumerate() {
             let runs = scene.columns.each_ref().map(|column| &column.runs[at]);
-            let (balances, calls) = (runs.map(|run| run.balance), runs.map(|run| run.calls));
+            let balances = runs.map(|run| run.balance);
+            let calls = runs.map(|run| run.calls);
             let sent = |column: usize, who, role: &str, accepted| {
                 let all = runs[column].requests().into_iter();
-                all.filter(|one| one.who == who && one.role == role && one.accepted == accepted)
-                    .count()
+                all.filter(|request| {
+                    request.who == who && request.role == role && request.accepted == accepted
+                })
+                .count()
             };
             let is_true = match scene.lessons[at].as_str() {
                 "All three pay once here. The red bars mark the faults that end wrong." => {

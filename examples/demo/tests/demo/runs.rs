@@ -13,7 +13,7 @@ const NO_ARGUMENTS: [&str; 0] = [];
 pub(crate) static PLAIN: LazyLock<Output> = LazyLock::new(|| output(demo(NO_ARGUMENTS)));
 
 /// One run with `--json` alone for all tests that look at its lines.
-pub(crate) static LINES: LazyLock<Lines> = LazyLock::new(|| Lines::of(demo(NO_ARGUMENTS)));
+pub(crate) static LINES: LazyLock<Lines> = LazyLock::new(|| Lines::run(demo(NO_ARGUMENTS)));
 
 /// Prepares the demo, without the variables that the environment of the test may have.
 pub(crate) fn demo<S: AsRef<OsStr>>(arguments: impl IntoIterator<Item = S>) -> Command {
@@ -57,12 +57,12 @@ pub(crate) struct Lines {
 
 impl Lines {
     /// Runs the demo with `--json` and expects it to do its work.
-    pub(crate) fn of(command: Command) -> Self {
+    pub(crate) fn run(command: Command) -> Self {
         Self::with_code(command, 0)
     }
 
     /// Runs the demo with `--json` on files some of which are no SQS events.
-    pub(crate) fn of_unusable(command: Command) -> Self {
+    pub(crate) fn run_unusable(command: Command) -> Self {
         Self::with_code(command, 2)
     }
 

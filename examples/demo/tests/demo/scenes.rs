@@ -18,11 +18,11 @@ fn outcomes(scene: &Value) -> Vec<Vec<String>> {
         let outcome = outcome["outcome"].as_str().expect("an outcome");
         format!("{outcome} {reason}").trim_end().to_owned()
     };
-    let of_step = |step: &Value| {
+    let step_outcomes = |step: &Value| {
         let outcomes = step["outcomes"].as_array().expect("outcomes");
         outcomes.iter().map(text).collect()
     };
-    steps(scene).map(of_step).collect()
+    steps(scene).map(step_outcomes).collect()
 }
 
 /// Returns the requests that DynamoDB answered in each step; refused ones with a `!`.
@@ -32,11 +32,11 @@ fn requests(scene: &Value) -> Vec<Vec<String>> {
         let operation = request["operation"].as_str().expect("an operation");
         format!("{mark}{operation}")
     };
-    let of_step = |step: &Value| {
+    let step_requests = |step: &Value| {
         let requests = step["requests"].as_array().expect("requests");
         requests.iter().map(text).collect()
     };
-    steps(scene).map(of_step).collect()
+    steps(scene).map(step_requests).collect()
 }
 
 fn steps(scene: &Value) -> impl Iterator<Item = &Value> {
@@ -162,8 +162,8 @@ fn a_payment_that_loses_a_race_reads_the_balance_again() {
 fn the_whole_output_has_fewer_than_60_lines() {
     assert!(PLAIN.status.success(), "{}", stderr(&PLAIN));
     assert_eq!(stderr(&PLAIN), "");
-    let told = stdout(&PLAIN);
-    assert!(told.lines().count() < 60, "{told}");
+    let printed = stdout(&PLAIN);
+    assert!(printed.lines().count() < 60, "{printed}");
     for part in [
         "$40 -> $80   completed, PAID TWICE",
         "$40 -> $40   duplicate, paid once",
@@ -171,12 +171,12 @@ fn the_whole_output_has_fewer_than_60_lines() {
         "2 completed, 1 failed; 1 of 3 back",
         "completed, 0 calls, paid once",
     ] {
-        assert!(told.contains(part), "{part:?} is not in {told}");
+        assert!(printed.contains(part), "{part:?} is not in {printed}");
     }
 }
 
 #[test]
 fn named_events_run_without_the_scenes() {
-    let lines = Lines::of(demo([event("01")]));
+    let lines = Lines::run(demo([event("01")]));
     assert!(lines.scene("crash").is_empty());
 }
