@@ -114,7 +114,7 @@ impl Payment {
             (Some(receive), Some(last)) => receive > last,
             _ => false,
         };
-        self.simulate.filter(|_| !is_over)
+        if is_over { None } else { self.simulate }
     }
 }
 

@@ -41,10 +41,10 @@ impl Settings {
 
     fn read(variable: impl Fn(&str) -> Option<String>) -> Result<Self, SettingsError> {
         let variable = |name| variable(name).filter(|value| !value.trim().is_empty());
-        let table = |name, what| {
+        let table = |name, purpose| {
             variable(name).ok_or_else(|| {
                 SettingsError(format!(
-                    "the environment variable {name} is not set: it names the table {what}"
+                    "the environment variable {name} is not set: it names the table {purpose}"
                 ))
             })
         };
@@ -59,7 +59,7 @@ impl Settings {
             payments_table: table("PAYMENTS_TABLE", "of payments")?,
             accounts_table: table("ACCOUNTS_TABLE", "of balances")?,
             charges_table: variable("CHARGES_TABLE"),
-            retention: retention.map(Retention::days).unwrap_or_default(),
+            retention: retention.map_or_default(Retention::days),
             group_linger: linger.map(Duration::from_millis),
             retry_control: variable("RETRY_CONTROL").is_some_and(|value| value == "true"),
             metrics_namespace: variable("METRICS_NAMESPACE")

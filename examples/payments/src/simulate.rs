@@ -17,10 +17,10 @@ use lambda_idempotency::{Delivery, HandlerError, Outcome, Report};
 use serde::Deserialize;
 
 /// Four times the longest invocation.
-const LONGER_THAN_ANY_INVOCATION: Duration = Duration::from_secs(60 * 60);
+const LONGER_THAN_ANY_INVOCATION: Duration = Duration::from_hours(1);
 
 /// The messages after whose commit this process exits.
-static EXIT_AFTER_COMMIT_OF: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+static EXIT_AFTER_COMMIT_IDS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// A failure that a message asks for.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl Simulate {
             Self::Error => Err("simulated error".into()),
             Self::Permanent => Err(HandlerError::permanent("simulated permanent error")),
             Self::RetryInAnHour => {
-                let hour = Duration::from_secs(60 * 60);
+                let hour = Duration::from_hours(1);
                 Err(HandlerError::retry_after(hour, "simulated closing time"))
             }
             Self::Slow => {
@@ -75,7 +75,7 @@ impl Simulate {
             }
             Self::ExitAfterCommit => {
                 let id = delivery.message_id().unwrap_or_default().to_owned();
-                EXIT_AFTER_COMMIT_OF
+                EXIT_AFTER_COMMIT_IDS
                     .lock()
                     .unwrap_or_else(PoisonError::into_inner)
                     .insert(id);
@@ -98,7 +98,7 @@ pub fn exit_after_simulated_commit(report: &Report) {
     let Some(id) = report.message_id.as_deref() else {
         return;
     };
-    let is_asked_for = EXIT_AFTER_COMMIT_OF
+    let is_asked_for = EXIT_AFTER_COMMIT_IDS
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .contains(id);
