@@ -24,6 +24,7 @@ pub async fn warm_up(idempotency: &Idempotency) {
 
 /// Returns the outbox in `OUTBOX_TABLE`.
 pub fn outbox(aws: &SdkConfig) -> Result<Outbox, String> {
-    let (dynamodb, sqs) = (Client::new(aws), aws_sdk_sqs::Client::new(aws));
+    let dynamodb = Client::new(aws);
+    let sqs = aws_sdk_sqs::Client::new(aws);
     Ok(Outbox::new(dynamodb, sqs, variable("OUTBOX_TABLE")?))
 }
