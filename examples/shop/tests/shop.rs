@@ -117,7 +117,7 @@ async fn an_event_that_is_sent_again_after_30_days_counts_once() -> Result<(), T
     let (lab, mut shop) = start(SECRET).await?;
     shop.call(order("k-1", 4000)).await?;
     shop.call(paid(1)).await?;
-    lab.advance(Duration::from_secs(30 * 24 * 60 * 60));
+    lab.advance(Duration::from_hours(30 * 24));
     assert_eq!(shop.call(paid(2)).await?.status(), 204);
     assert_eq!(lab.items::<Order>("orders").await?[0].paid, 4000);
     Ok(())
