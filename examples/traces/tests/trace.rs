@@ -23,8 +23,11 @@ async fn pack(order: Message<Value>) -> Result<Transaction, HandlerError> {
 }
 
 fn attribute(span: &SpanData, name: &str) -> Option<String> {
-    let found = span.attributes.iter().find(|one| one.key.as_str() == name);
-    found.map(|one| one.value.to_string())
+    let found = span
+        .attributes
+        .iter()
+        .find(|attribute| attribute.key.as_str() == name);
+    found.map(|attribute| attribute.value.to_string())
 }
 
 #[tokio::test]
@@ -65,13 +68,14 @@ async fn a_trace_survives_a_crash_before_its_message_is_sent() -> Result<(), Tes
     packed.assert_all(Outcome::Completed);
 
     let spans = exporter.get_finished_spans()?;
-    let of = |consumer: &str| {
+    let find_span = |consumer: &str| {
         let mut spans = spans.iter();
         spans
             .find(|span| attribute(span, "consumer").as_deref() == Some(consumer))
             .ok_or("a span is missing")
     };
-    let (shop, warehouse) = (of("shop")?, of("warehouse")?);
+    let shop = find_span("shop")?;
+    let warehouse = find_span("warehouse")?;
     let shop_id = shop.span_context.span_id().to_string();
     for (span, sender) in [(shop, PRODUCER), (warehouse, &shop_id)] {
         let links = span
