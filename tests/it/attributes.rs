@@ -37,9 +37,9 @@ fn full_record() -> Record {
         .message_attribute("odd", json!(7))
 }
 
-// T55: aws/aws-lambda-dotnet#1339
+// Reported in: aws/aws-lambda-dotnet#1339
 #[tokio::test]
-async fn t55_attributes_of_every_kind_leave_the_record_readable() {
+async fn attributes_of_every_kind_leave_the_record_readable() {
     let lab = Lab::new().await;
     let seen = |message: Message<Payment>| async move {
         let delivery = message.delivery();
@@ -81,7 +81,7 @@ async fn t55_attributes_of_every_kind_leave_the_record_readable() {
 }
 
 #[test]
-fn t55_an_attribute_that_is_a_number_is_read_as_its_text() {
+fn an_attribute_that_is_a_number_is_read_as_its_text() {
     let record = full_record()
         .attribute("ApproximateReceiveCount", 3)
         .attribute("SentTimestamp", -1.5)
@@ -93,15 +93,15 @@ fn t55_an_attribute_that_is_a_number_is_read_as_its_text() {
 }
 
 #[test]
-fn t55_the_same_event_as_lambda_writes_it_is_read_whole() {
+fn the_same_event_as_lambda_writes_it_is_read_whole() {
     let event = json!({ "Records": [full_record().0, full_record().0] });
     let read: SqsBatch = serde_json::from_value(event).unwrap();
     assert_eq!(read.len(), 2);
 }
 
-// T67: ministack#1059, localstack#2255
+// Reported in: ministack#1059, localstack#2255
 #[test]
-fn t67_message_attributes_in_the_spelling_of_the_sqs_api_are_read_too() {
+fn message_attributes_in_the_spelling_of_the_sqs_api_are_read_too() {
     let record = Record::new("m-1", "{}")
         .message_attribute("text", json!({ "StringValue": "x", "DataType": "String" }))
         .message_attribute(

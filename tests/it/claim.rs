@@ -168,9 +168,9 @@ async fn a_lease_is_held_to_its_last_millisecond_and_then_taken_over() {
     assert_eq!(lab.balance("a").await, 10);
 }
 
-// T5: py#8386
+// Reported in: py#8386
 #[tokio::test]
-async fn t05_a_record_without_a_lease_is_held_until_it_expires() {
+async fn a_record_without_a_lease_is_held_until_it_expires() {
     let lab = Lab::new().await;
     let mut record = held(&lab);
     record.retain(|(name, _)| *name != "in_progress_expiration");

@@ -11,9 +11,9 @@ fn many(count: usize) -> SqsBatch {
     batch((0..count).map(|n| Record::payment(&format!("m-{n}"), &format!("p-{n}"))))
 }
 
-// T36: ts#4760
+// Reported in: ts#4760
 #[tokio::test]
-async fn t36_as_many_messages_run_at_once_as_configured() {
+async fn as_many_messages_run_at_once_as_configured() {
     for (asked, at_once) in [(Some(1), 1), (Some(4), 4), (Some(0), 1), (None, 10)] {
         let lab = Lab::new().await;
         let picky = Picky::together(&lab, at_once);
@@ -33,7 +33,7 @@ async fn t36_as_many_messages_run_at_once_as_configured() {
 }
 
 #[tokio::test]
-async fn t36_two_messages_that_meet_on_one_item_are_both_counted() {
+async fn two_messages_that_meet_on_one_item_are_both_counted() {
     let mut lab = Lab::new().await;
     lab.tables.spreads_accounts = false;
     let service = lab.idempotency().sqs(Picky::new(&lab));
@@ -82,7 +82,7 @@ async fn no_more_messages_run_at_once_than_allowed() {
 }
 
 #[tokio::test]
-async fn t36_groups_run_concurrently() {
+async fn groups_run_concurrently() {
     let lab = Lab::new().await;
     let picky = Picky::together(&lab, 3);
     let service = lab.idempotency().sqs(picky.clone());

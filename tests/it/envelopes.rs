@@ -36,9 +36,9 @@ fn notification(message: &str) -> Value {
     })
 }
 
-// T40: ts#3510, ts#3266, ts#4411
+// Reported in: ts#3510, ts#3266, ts#4411
 #[tokio::test]
-async fn t40_plain_text_is_a_message_with_and_without_an_envelope() {
+async fn plain_text_is_a_message_with_and_without_an_envelope() {
     let lab = Lab::new().await;
     for (id, envelope, body) in [
         ("m-1", Envelope::None, "hello".to_owned()),
@@ -53,9 +53,9 @@ async fn t40_plain_text_is_a_message_with_and_without_an_envelope() {
     }
 }
 
-// T41: py#265
+// Reported in: py#265
 #[tokio::test]
-async fn t41_an_sns_envelope_is_read_with_any_of_its_optional_fields_missing() {
+async fn an_sns_envelope_is_read_with_any_of_its_optional_fields_missing() {
     let lab = Lab::new().await;
     let full = notification("hello");
     let optional = [

@@ -52,9 +52,9 @@ fn outcomes(lab: &Lab) -> Vec<(String, Outcome, Option<Reason>)> {
     outcomes
 }
 
-// T33: py#2981, java#1140
+// Reported in: py#2981, java#1140
 #[tokio::test]
-async fn t33_a_group_stops_at_its_first_failure_and_the_others_continue() {
+async fn a_group_stops_at_its_first_failure_and_the_others_continue() {
     let lab = Lab::new().await;
     let notes = Arc::default();
     let service = noting(&lab, &notes);
@@ -254,7 +254,7 @@ async fn a_message_of_the_key_that_comes_later_waits_for_those_before_it() {
 }
 
 #[tokio::test]
-async fn t28_a_body_that_is_not_json_after_a_failure_in_its_group_is_reported_too() {
+async fn a_body_that_is_not_json_after_a_failure_in_its_group_is_reported_too() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Picky::new(&lab));
     let records = [
@@ -295,9 +295,9 @@ fn grouped(with: impl Fn(Record) -> Record) -> SqsBatch {
     batch(bodies.map(|(id, body)| with(Record::new(id, body).attribute("MessageGroupId", "g"))))
 }
 
-// T68: serverless-plugins#107
+// Reported in: serverless-plugins#107
 #[tokio::test]
-async fn t68_records_of_a_group_with_sequence_numbers_are_kept_in_order() {
+async fn records_of_a_group_with_sequence_numbers_are_kept_in_order() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     let numbered = |record: Record| record.attribute("SequenceNumber", "18849496460467696128");
@@ -320,7 +320,7 @@ async fn t68_records_of_a_group_with_sequence_numbers_are_kept_in_order() {
 }
 
 #[tokio::test]
-async fn t68_one_record_with_a_sequence_number_anywhere_orders_the_batch() {
+async fn one_record_with_a_sequence_number_anywhere_orders_the_batch() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     let of_group = |id: &str, body: Record| {
@@ -342,7 +342,7 @@ async fn t68_one_record_with_a_sequence_number_anywhere_orders_the_batch() {
 }
 
 #[tokio::test]
-async fn t68_a_group_alone_or_a_sequence_number_alone_is_no_order() {
+async fn a_group_alone_or_a_sequence_number_alone_is_no_order() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     for event in [
@@ -358,7 +358,7 @@ async fn t68_a_group_alone_or_a_sequence_number_alone_is_no_order() {
 }
 
 #[tokio::test]
-async fn t68_in_a_mixed_batch_only_a_record_that_may_be_ordered_blocks_others() {
+async fn in_a_mixed_batch_only_a_record_that_may_be_ordered_blocks_others() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     let numbered = |id: &str| {

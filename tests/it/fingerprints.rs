@@ -24,9 +24,9 @@ fn tampered(message_id: &str) -> Record {
     )
 }
 
-// T10: py PR#639 (#638), PR#722 (#707)
+// Reported in: py PR#639 (#638), PR#722 (#707)
 #[tokio::test]
-async fn t10_the_order_of_members_does_not_change_the_payload() {
+async fn the_order_of_members_does_not_change_the_payload() {
     let lab = Lab::new().await;
     let service = compared(&lab, &lab.idempotency());
     for (id, body) in [
@@ -45,9 +45,9 @@ async fn t10_the_order_of_members_does_not_change_the_payload() {
     assert_eq!(lab.balance("a").await, 10);
 }
 
-// T14: py#3781, ts#2058, java#2260
+// Reported in: py#3781, ts#2058, java#2260
 #[tokio::test]
-async fn t14_another_payload_is_a_mismatch_even_if_the_record_has_to_be_read() {
+async fn another_payload_is_a_mismatch_even_if_the_record_has_to_be_read() {
     let lab = Lab::new().await;
     let service = compared(&lab, &lab.idempotency());
     lab.process(&service, batch([Record::payment("m-1", "p-1")]))
@@ -78,7 +78,7 @@ async fn t14_another_payload_is_a_mismatch_even_if_the_record_has_to_be_read() {
 }
 
 #[tokio::test]
-async fn t14_another_payload_is_a_mismatch_while_the_first_one_is_in_progress() {
+async fn another_payload_is_a_mismatch_while_the_first_one_is_in_progress() {
     let lab = Lab::new().await;
     let hold = Hold::default();
     let first = lab.builder().claim(Claim::First).build().unwrap();
@@ -108,7 +108,7 @@ async fn t14_another_payload_is_a_mismatch_while_the_first_one_is_in_progress() 
 }
 
 #[tokio::test]
-async fn t14_another_payload_is_a_mismatch_for_an_attempt_that_was_overtaken() {
+async fn another_payload_is_a_mismatch_for_an_attempt_that_was_overtaken() {
     let lab = Lab::new().await;
     let idempotency = lab.idempotency();
     let hold = Hold::default();
@@ -141,9 +141,9 @@ async fn t14_another_payload_is_a_mismatch_for_an_attempt_that_was_overtaken() {
     assert_eq!(lab.balance("a").await, 9_999);
 }
 
-// T16: ts#5705
+// Reported in: ts#5705
 #[tokio::test]
-async fn t16_completing_a_record_keeps_the_fingerprint() {
+async fn completing_a_record_keeps_the_fingerprint() {
     let lab = Lab::new().await;
     let service = compared(&lab, &lab.idempotency());
     lab.process(&service, batch([Record::payment("m-1", "p-1")]))
@@ -175,9 +175,9 @@ async fn t16_completing_a_record_keeps_the_fingerprint() {
     );
 }
 
-// T62: prebid/salesagent#2215
+// Reported in: prebid/salesagent#2215
 #[tokio::test]
-async fn t62_a_mismatch_by_a_new_timestamp_mentions_fingerprint_at() {
+async fn a_mismatch_by_a_new_timestamp_mentions_fingerprint_at() {
     let lab = Lab::new().await;
     let bank = lab
         .idempotency()
@@ -214,7 +214,7 @@ async fn t62_a_mismatch_by_a_new_timestamp_mentions_fingerprint_at() {
 }
 
 #[tokio::test]
-async fn t62_fingerprints_of_another_kind_are_not_compared() {
+async fn fingerprints_of_another_kind_are_not_compared() {
     let lab = Lab::new().await;
     let bank = lab
         .idempotency()

@@ -48,9 +48,9 @@ fn claimed_until(lab: &Lab) -> u64 {
     lease.as_str().unwrap().parse().unwrap()
 }
 
-// T1: py#1038 (also py#738, powertools-lambda#53)
+// Reported in: py#1038 (also py#738, powertools-lambda#53)
 #[tokio::test]
-async fn t01_a_key_whose_attempt_was_cut_off_is_free_after_the_deadline() {
+async fn a_key_whose_attempt_was_cut_off_is_free_after_the_deadline() {
     let lab = Lab::new().await;
     let idempotency = lab.idempotency();
     cut_off(&lab, lab.builder(), Duration::from_secs(1)).await;
@@ -64,9 +64,9 @@ async fn t01_a_key_whose_attempt_was_cut_off_is_free_after_the_deadline() {
     assert_eq!(lab.balance("a").await, 10);
 }
 
-// T4: ts#5675
+// Reported in: ts#5675
 #[tokio::test]
-async fn t04_a_refused_duplicate_leaves_the_owner_s_claim_alone() {
+async fn a_refused_duplicate_leaves_the_owner_s_claim_alone() {
     let lab = Lab::new().await;
     let idempotency = lab.idempotency();
     let hold = Hold::default();
@@ -93,9 +93,9 @@ async fn t04_a_refused_duplicate_leaves_the_owner_s_claim_alone() {
     assert_eq!(lab.balance("a").await, 10);
 }
 
-// T25: ts#3425
+// Reported in: ts#3425
 #[tokio::test]
-async fn t25_in_progress_and_duplicate_are_separate_outcomes_without_an_alarm() {
+async fn in_progress_and_duplicate_are_separate_outcomes_without_an_alarm() {
     let lab = Lab::new().await;
     let hold = Hold::default();
     let owner = lab.builder().claim(Claim::First).build().unwrap();
@@ -122,9 +122,9 @@ async fn t25_in_progress_and_duplicate_are_separate_outcomes_without_an_alarm() 
     assert_eq!(logs.levels(), [Level::INFO; 3], "{}", logs.text());
 }
 
-// T26: py#1745, py#1763, ts#1482
+// Reported in: py#1745, py#1763, ts#1482
 #[tokio::test]
-async fn t26_the_lease_is_the_invocation_s_deadline_without_user_code() {
+async fn the_lease_is_the_invocation_s_deadline_without_user_code() {
     let lab = Lab::claiming_first().await;
     let mut service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     let deadline = lab.clock.now() + Duration::from_millis(12_345);
@@ -182,9 +182,9 @@ async fn with_a_second_clock(lab: Lab, by_seconds: i64) -> Skewed {
     }
 }
 
-// T46: awslabs/amazon-dynamodb-lock-client#1, #34; cirello-io/dynamolock#778
+// Reported in: awslabs/amazon-dynamodb-lock-client#1, #34; cirello-io/dynamolock#778
 #[tokio::test]
-async fn t46_a_worker_with_a_fast_clock_takes_over_and_still_one_attempt_commits() {
+async fn a_worker_with_a_fast_clock_takes_over_and_still_one_attempt_commits() {
     let skewed = with_a_second_clock(Lab::new().await, 30).await;
     // Its clock shows that the lease has ended: it runs, and the first one's commit is refused.
     assert_eq!(skewed.second, ["m-1 completed"]);
@@ -195,7 +195,7 @@ async fn t46_a_worker_with_a_fast_clock_takes_over_and_still_one_attempt_commits
 }
 
 #[tokio::test]
-async fn t46_a_worker_with_a_slow_clock_waits_and_one_attempt_commits() {
+async fn a_worker_with_a_slow_clock_waits_and_one_attempt_commits() {
     let skewed = with_a_second_clock(Lab::claiming_first().await, -30).await;
     assert_eq!(skewed.second, ["m-1 in_progress"]);
     assert_eq!(skewed.both, ["m-1 completed"]);
@@ -204,7 +204,7 @@ async fn t46_a_worker_with_a_slow_clock_waits_and_one_attempt_commits() {
 }
 
 #[tokio::test]
-async fn t46_a_claim_carries_a_token_and_the_completed_record_keeps_it() {
+async fn a_claim_carries_a_token_and_the_completed_record_keeps_it() {
     let lab = Lab::claiming_first().await;
     let idempotency = lab.idempotency();
     deliver(&lab, &idempotency).await;

@@ -1,8 +1,8 @@
 //! The library against a real store, through the real SDK.
 //!
-//! A name that starts with a number, such as `t04_`, tries an input that has broken utilities of this kind. A
-//! comment such as `T4: ts#5675` on one of these tests names the public reports. There, py, ts, java and net are the
-//! repositories of Powertools for AWS Lambda in that language.
+//! A test with a comment such as `Reported in: ts#5675` tries an input that has broken utilities of this kind, and the
+//! comment names the public reports. There, py, ts, java and net are the repositories of Powertools for AWS Lambda in
+//! that language.
 //!
 //! - Tests have to pass in four modes: `claim-first` (the default), `at-commit`, `grouped` and `claim-first-grouped`. To
 //!   run one mode: `CLAIM=at-commit cargo test --test it`.

@@ -37,9 +37,9 @@ fn deleted<'b>(batch: &[&'b str], returned: Result<&str, ()>) -> Vec<&'b str> {
         .collect()
 }
 
-// T38: floci-io/floci#3152, ministackorg/ministack#287
+// Reported in: floci-io/floci#3152, ministackorg/ministack#287
 #[test]
-fn t38_the_rules_for_responses_match_the_documentation() {
+fn the_rules_for_responses_match_the_documentation() {
     let batch = ["m-1", "m-2"];
     for (returned, left) in [
         (Ok("null"), 2),
@@ -60,9 +60,9 @@ fn t38_the_rules_for_responses_match_the_documentation() {
     }
 }
 
-// T37: awsdocs/aws-lambda-developer-guide#320
+// Reported in: awsdocs/aws-lambda-developer-guide#320
 #[tokio::test]
-async fn t37_t38_exactly_the_messages_that_are_done_are_deleted() {
+async fn exactly_the_messages_that_are_done_are_deleted() {
     let lab = Lab::new().await;
     let service = lab
         .idempotency()
@@ -94,7 +94,7 @@ async fn t37_t38_exactly_the_messages_that_are_done_are_deleted() {
 }
 
 #[tokio::test]
-async fn t37_the_response_has_lambda_s_own_spelling_to_the_letter() {
+async fn the_response_has_lambda_s_own_spelling_to_the_letter() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     let records = [Record::payment("m-1", "p-1"), Record::new("m-2", "{")];
@@ -108,9 +108,9 @@ async fn t37_the_response_has_lambda_s_own_spelling_to_the_letter() {
     );
 }
 
-// T29: py#8273
+// Reported in: py#8273
 #[tokio::test]
-async fn t29_a_failure_without_an_id_fails_the_invocation_and_never_reports_an_empty_id() {
+async fn a_failure_without_an_id_fails_the_invocation_and_never_reports_an_empty_id() {
     let lab = Lab::new().await;
     let by_body = lab
         .idempotency()
@@ -136,7 +136,7 @@ async fn t29_a_failure_without_an_id_fails_the_invocation_and_never_reports_an_e
 }
 
 #[tokio::test]
-async fn t29_a_success_without_an_id_is_a_success() {
+async fn a_success_without_an_id_is_a_success() {
     let lab = Lab::new().await;
     let service = lab
         .idempotency()
@@ -155,10 +155,9 @@ fn payments(ids: &[(&str, &str)]) -> SqsBatch {
     batch(ids.iter().map(|(id, payment)| Record::payment(id, payment)))
 }
 
-// T31: py#1021
-// T32: py#3716, ts#5624
+// Reported in: py#1021, py#3716, ts#5624
 #[tokio::test]
-async fn t31_t32_a_batch_of_failures_is_the_whole_list_each_time() {
+async fn a_batch_of_failures_is_the_whole_list_each_time() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Picky::new(&lab));
     let all = payments(&[("m-1", "bad-1"), ("m-2", "bad-2"), ("m-3", "bad-3")]);
@@ -176,9 +175,9 @@ async fn t31_t32_a_batch_of_failures_is_the_whole_list_each_time() {
     assert_eq!(lab.respond(&other, all).await, first);
 }
 
-// T35: py#7596
+// Reported in: py#7596
 #[tokio::test]
-async fn t35_a_fifo_batch_of_one_failure_is_a_list_of_one() {
+async fn a_fifo_batch_of_one_failure_is_a_list_of_one() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Picky::new(&lab));
     let response = lab
@@ -193,9 +192,9 @@ async fn t35_a_fifo_batch_of_one_failure_is_a_list_of_one() {
     );
 }
 
-// T54: LeanerCloud/CUDly#1574
+// Reported in: LeanerCloud/CUDly#1574
 #[tokio::test]
-async fn t54_a_failure_returns_only_its_own_message() {
+async fn a_failure_returns_only_its_own_message() {
     let lab = Lab::new().await;
     let picky = Picky::new(&lab);
     let service = lab.idempotency().sqs(picky.clone());

@@ -200,9 +200,9 @@ async fn a_pair_of_text_and_flag_is_not_the_mark_of_a_parked_record() {
     }
 }
 
-// T17: py#8090
+// Reported in: py#8090
 #[tokio::test]
-async fn t17_results_that_look_like_nothing_come_back_as_they_are() {
+async fn results_that_look_like_nothing_come_back_as_they_are() {
     let lab = Lab::new().await;
     let idempotency = lab.idempotency();
     for (at, value) in [
@@ -242,9 +242,9 @@ async fn t17_results_that_look_like_nothing_come_back_as_they_are() {
     }
 }
 
-// T18: py#5150
+// Reported in: py#5150
 #[tokio::test]
-async fn t18_every_replay_is_reported_even_without_a_result() {
+async fn every_replay_is_reported_even_without_a_result() {
     let lab = Lab::new().await;
     let service = lab
         .idempotency()
@@ -272,7 +272,7 @@ async fn t18_every_replay_is_reported_even_without_a_result() {
 }
 
 #[tokio::test]
-async fn t23_a_result_just_below_the_limit_is_stored_and_replayed() {
+async fn a_result_just_below_the_limit_is_stored_and_replayed() {
     let lab = Lab::new().await;
     let result = "x".repeat(400_000);
     let service = {
@@ -292,9 +292,9 @@ async fn t23_a_result_just_below_the_limit_is_stored_and_replayed() {
     }
 }
 
-// T24: ts#2309
+// Reported in: ts#2309
 #[tokio::test]
-async fn t24_a_duplicate_in_the_same_process_replays_and_is_not_in_progress() {
+async fn a_duplicate_in_the_same_process_replays_and_is_not_in_progress() {
     let lab = Lab::new().await;
     let (client, table) = (lab.direct.clone(), lab.tables.accounts.clone());
     let service = lab

@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use crate::support::{Bank, Lab, Record, batch};
 
-// T7: ts#2298
+// Reported in: ts#2298
 #[tokio::test]
-async fn t07_the_expiration_is_in_whole_seconds_at_the_claim_and_at_the_commit() {
+async fn the_expiration_is_in_whole_seconds_at_the_claim_and_at_the_commit() {
     let lab = Lab::claiming_first().await;
     lab.clock.advance(Duration::from_millis(123));
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
@@ -31,9 +31,9 @@ fn day(seconds: u64) -> u64 {
     seconds / (24 * 60 * 60)
 }
 
-// T47: chiradeep/dyndb-mutex PR#14 (#13)
+// Reported in: chiradeep/dyndb-mutex PR#14 (#13)
 #[tokio::test]
-async fn t47_the_expiration_is_in_seconds_and_starts_again_with_the_commit() {
+async fn the_expiration_is_in_seconds_and_starts_again_with_the_commit() {
     let lab = Lab::new().await;
     let clock = lab.clock.clone();
     let started = clock.seconds();

@@ -139,9 +139,9 @@ async fn a_claim_whose_second_attempt_never_left_is_sent_again_and_found() {
     assert_eq!(lab.balance("a").await, 10);
 }
 
-// T49: pynamodb/PynamoDB#808, aws/aws-sdk-java-v2#2518, pynamodb#1264, guregu/dynamo#203
+// Reported in: pynamodb/PynamoDB#808, aws/aws-sdk-java-v2#2518, pynamodb#1264, guregu/dynamo#203
 #[tokio::test]
-async fn t49_transaction_in_progress_and_conflict_are_retried_unlike_a_failed_condition() {
+async fn transaction_in_progress_and_conflict_are_retried_unlike_a_failed_condition() {
     let in_progress = Fault::code("TransactionInProgressException");
     let conflict = Fault::canceled(&["None", "None", "TransactionConflict"]);
     for fault in [in_progress, conflict] {
@@ -173,9 +173,9 @@ async fn t49_transaction_in_progress_and_conflict_are_retried_unlike_a_failed_co
     assert!(lab.record("m-1").await.is_none());
 }
 
-// T51: aws/aws-sdk-js-v3#6237, localstack#9040, ministack#559
+// Reported in: aws/aws-sdk-js-v3#6237, localstack#9040, ministack#559
 #[tokio::test]
-async fn t51_a_refusal_that_does_not_show_the_record_is_settled_by_reading_it() {
+async fn a_refusal_that_does_not_show_the_record_is_settled_by_reading_it() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     lab.process(&service, one_payment()).await.unwrap();
@@ -208,9 +208,9 @@ async fn t51_a_refusal_that_does_not_show_the_record_is_settled_by_reading_it() 
     assert_eq!(lab.balance("a").await, 20);
 }
 
-// T52: localstack#2745, #3801
+// Reported in: localstack#2745, #3801
 #[tokio::test]
-async fn t52_an_empty_server_error_after_the_commit_is_not_taken_for_a_failure() {
+async fn an_empty_server_error_after_the_commit_is_not_taken_for_a_failure() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     lab.wire
@@ -230,7 +230,7 @@ async fn t52_an_empty_server_error_after_the_commit_is_not_taken_for_a_failure()
 }
 
 #[tokio::test]
-async fn t52_a_commit_that_only_ever_meets_server_errors_is_settled_by_the_record() {
+async fn a_commit_that_only_ever_meets_server_errors_is_settled_by_the_record() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     lab.wire

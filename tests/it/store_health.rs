@@ -262,9 +262,9 @@ async fn a_failed_commit_is_an_outage_only_if_no_item_of_the_handler_can_be_the_
     }
 }
 
-// T53: java#1160
+// Reported in: java#1160
 #[tokio::test]
-async fn t53_one_service_serves_many_invocations_and_an_outage_leaves_nothing_behind() {
+async fn one_service_serves_many_invocations_and_an_outage_leaves_nothing_behind() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     let messages = |from: usize| {

@@ -27,9 +27,9 @@ fn slow(lab: &Lab) -> SqsService<u64> {
     })
 }
 
-// T2: py#4759
+// Reported in: py#4759
 #[tokio::test]
-async fn t02_a_past_deadline_claims_nothing_and_reports_everything() {
+async fn a_past_deadline_claims_nothing_and_reports_everything() {
     let lab = Lab::new().await;
     for past in [Duration::ZERO, Duration::from_millis(5), 14 * 60 * SECOND] {
         let deadline = lab.clock.now() - past;
@@ -47,7 +47,7 @@ async fn t02_a_past_deadline_claims_nothing_and_reports_everything() {
 }
 
 #[tokio::test]
-async fn t02_an_implausible_deadline_is_replaced_by_the_fallback_deadline() {
+async fn an_implausible_deadline_is_replaced_by_the_fallback_deadline() {
     let lab = Lab::claiming_first().await;
     let idempotency = lab.builder().fallback_deadline(7 * SECOND).build().unwrap();
     let service = idempotency.sqs(Bank(lab.tables.clone()));
@@ -94,9 +94,9 @@ async fn a_deadline_of_a_managed_instance_is_accepted_and_its_record_outlives_it
     }
 }
 
-// T3: py#8049
+// Reported in: py#8049
 #[tokio::test]
-async fn t03_the_lease_ends_with_the_invocation_unless_a_longer_one_is_set() {
+async fn the_lease_ends_with_the_invocation_unless_a_longer_one_is_set() {
     let lab = Lab::claiming_first().await;
     let longer = lab.builder().min_lease(60 * SECOND).build().unwrap();
     for (idempotency, lease) in [(lab.idempotency(), 5_000), (longer, 60_000)] {

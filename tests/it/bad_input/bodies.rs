@@ -23,9 +23,9 @@ fn s3_test_event() -> Record {
     )
 }
 
-// T43: buoyant-data/oxbow#8
+// Reported in: buoyant-data/oxbow#8
 #[tokio::test]
-async fn t43_a_test_event_of_s3_fails_alone_or_is_skipped_by_a_rule() {
+async fn a_test_event_of_s3_fails_alone_or_is_skipped_by_a_rule() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     let both = || batch([s3_test_event(), Record::payment("m-1", "p-1")]);
@@ -43,9 +43,9 @@ async fn t43_a_test_event_of_s3_fails_alone_or_is_skipped_by_a_rule() {
     assert_eq!(lab.records().await, 1);
 }
 
-// T45: aws/aws-lambda-rust-runtime#710, PR#520
+// Reported in: aws/aws-lambda-rust-runtime#710, PR#520
 #[tokio::test]
-async fn t45_a_parsed_event_with_one_bad_body_fails_for_that_one_only() {
+async fn a_parsed_event_with_one_bad_body_fails_for_that_one_only() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     let records = [
@@ -79,9 +79,9 @@ fn pointer(class: &str, key: usize) -> Record {
     Record::new(&format!("m-{key}"), json!([class, place]))
 }
 
-// T61: serde#1587, serde-rs/json#1059, amazon-sqs-java-extended-client-lib#31
+// Reported in: serde#1587, serde-rs/json#1059, amazon-sqs-java-extended-client-lib#31
 #[tokio::test]
-async fn t61_an_array_never_fills_a_struct() {
+async fn an_array_never_fills_a_struct() {
     let lab = Lab::new().await;
     let service = lab
         .idempotency()
@@ -99,7 +99,7 @@ async fn t61_an_array_never_fills_a_struct() {
 }
 
 #[tokio::test]
-async fn t61_an_array_never_fills_a_struct_within_the_body() {
+async fn an_array_never_fills_a_struct_within_the_body() {
     let lab = Lab::new().await;
     let order = json!(["o-1", {}]);
     let orders = lab
@@ -122,7 +122,7 @@ async fn t61_an_array_never_fills_a_struct_within_the_body() {
 }
 
 #[tokio::test]
-async fn t61_a_pointer_of_the_extended_client_fails_for_every_type() {
+async fn a_pointer_of_the_extended_client_fails_for_every_type() {
     let lab = Lab::new().await;
     let idempotency = lab.idempotency();
     let body = pointer("software.amazon.payloadoffloading.PayloadS3Pointer", 1);

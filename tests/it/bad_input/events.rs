@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use crate::support::{Bank, Lab, Record, batch};
 
-// T30: py#2394
+// Reported in: py#2394
 #[test]
-fn t30_an_event_that_is_not_from_sqs_is_refused_by_name() {
+fn an_event_that_is_not_from_sqs_is_refused_by_name() {
     for event in [
         json!(null),
         json!({}),
@@ -155,9 +155,9 @@ async fn an_empty_batch_succeeds_without_a_request() {
     assert!(lab.wire.take_operations().is_empty());
 }
 
-// T66: fakecloud#2047
+// Reported in: fakecloud#2047
 #[test]
-fn t66_an_event_of_eventbridge_pipes_is_refused_by_its_name() {
+fn an_event_of_eventbridge_pipes_is_refused_by_its_name() {
     let records = json!([Record::payment("m-1", "p-1").0]).to_string();
     for event in [records.as_str(), "[]", "\n[\n{}]"] {
         let told = serde_json::from_str::<SqsBatch>(event)

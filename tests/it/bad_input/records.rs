@@ -54,9 +54,9 @@ async fn a_body_with_half_of_a_surrogate_pair_fails_alone() {
     fails_alone(record, "decode", "surrogate").await;
 }
 
-// T28: py#2091
+// Reported in: py#2091
 #[tokio::test]
-async fn t28_a_body_that_does_not_fit_the_handler_s_type_fails_alone_with_the_place() {
+async fn a_body_that_does_not_fit_the_handler_s_type_fails_alone_with_the_place() {
     for (body, told) in [
         ("", "EOF"),
         ("not json", "line 1 column"),

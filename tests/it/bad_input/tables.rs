@@ -330,9 +330,9 @@ async fn a_stored_result_of_another_type_is_an_error_that_says_the_work_is_done(
     assert!(!format!("{error:?}").contains("4111"), "{error:?}");
 }
 
-// T20: ts#4634
+// Reported in: ts#4634
 #[tokio::test]
-async fn t20_a_failure_to_take_the_key_keeps_its_own_error() {
+async fn a_failure_to_take_the_key_keeps_its_own_error() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     lab.wire

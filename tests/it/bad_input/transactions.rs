@@ -202,7 +202,7 @@ async fn a_write_on_the_record_itself_is_refused() {
 }
 
 #[tokio::test]
-async fn t23_an_item_or_result_or_transaction_that_is_too_large_is_measured() {
+async fn an_item_or_result_or_transaction_that_is_too_large_is_measured() {
     refused(
         |tables, paid| {
             let item = json!({ "id": "large", "text": "x".repeat(410_000) });
@@ -235,9 +235,9 @@ async fn t23_an_item_or_result_or_transaction_that_is_too_large_is_measured() {
     .await;
 }
 
-// T21: ts#2944
+// Reported in: ts#2944
 #[tokio::test]
-async fn t21_an_item_or_a_result_that_can_not_be_written_is_named() {
+async fn an_item_or_a_result_that_can_not_be_written_is_named() {
     refused(
         |tables, paid| done(paid.put(&tables.payments, Answer::Unwritable)),
         |tables| {

@@ -173,7 +173,7 @@ async fn a_lost_lease_fails_and_releases_nothing() {
 
 #[tokio::test]
 async fn a_refusal_that_shows_no_item_is_decided_by_a_consistent_read() {
-    // The commit was applied, and the copy is refused without showing the record: T51.
+    // The commit was applied, and the copy is refused without showing the record.
     for refusal in [
         Fault::canceled(&["ConditionalCheckFailed", "None", "None"]),
         Fault::record_refused(json!({})),

@@ -163,9 +163,9 @@ async fn downstream_keys_are_stable_across_attempts_and_differ_per_call_and_mess
     assert_eq!(distinct.len(), 9);
 }
 
-// T12: py#855, py#1330, net#1123
+// Reported in: py#855, py#1330, net#1123
 #[tokio::test]
-async fn t12_two_consumers_of_one_message_both_run_once() {
+async fn two_consumers_of_one_message_both_run_once() {
     let lab = Lab::new().await;
     let consumer = |name: &str, account: &'static str| {
         let tables = lab.tables.clone();
@@ -199,9 +199,9 @@ async fn t12_two_consumers_of_one_message_both_run_once() {
     assert_eq!((lab.balance("b").await, lab.balance("s").await), (10, 10));
 }
 
-// T13: py#5897
+// Reported in: py#5897
 #[tokio::test]
-async fn t13_a_handler_that_was_renamed_or_rewritten_keeps_its_records() {
+async fn a_handler_that_was_renamed_or_rewritten_keeps_its_records() {
     let lab = Lab::new().await;
     let old = lab.idempotency().sqs(Bank(lab.tables.clone()));
     lab.process(&old, batch([Record::payment("m-1", "p-1")]))
@@ -223,9 +223,9 @@ async fn t13_a_handler_that_was_renamed_or_rewritten_keeps_its_records() {
     assert_eq!(record["id"].as_s().unwrap(), "tests#m-1");
 }
 
-// T27: powertools-lambda#32
+// Reported in: powertools-lambda#32
 #[tokio::test]
-async fn t27_a_message_that_returns_in_another_batch_is_the_same_message() {
+async fn a_message_that_returns_in_another_batch_is_the_same_message() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     let [one, two, three] =

@@ -264,9 +264,9 @@ async fn never_share(key: fn() -> Key, absent: &[Value]) {
     assert_eq!(lab.records().await, 0);
 }
 
-// T8: py#2465, java#1200, ts#1501
+// Reported in: py#2465, java#1200, ts#1501
 #[tokio::test]
-async fn t08_messages_without_a_key_never_share_one() {
+async fn messages_without_a_key_never_share_one() {
     never_share(
         || Key::body("/key").unwrap(),
         &[json!({}), json!({ "key": null }), json!({ "key": "" })],
@@ -275,7 +275,7 @@ async fn t08_messages_without_a_key_never_share_one() {
 }
 
 #[tokio::test]
-async fn t09_messages_without_the_parts_of_a_key_never_share_one() {
+async fn messages_without_the_parts_of_a_key_never_share_one() {
     never_share(
         || Key::parts([Key::body("/x").unwrap(), Key::body("/y").unwrap()]),
         &[
@@ -303,9 +303,9 @@ async fn t09_messages_without_the_parts_of_a_key_never_share_one() {
     assert_eq!(lab.take_outcomes(), ["m-1 failed key", "m-2 failed key"]);
 }
 
-// T70: kombu#1181
+// Reported in: kombu#1181
 #[tokio::test]
-async fn t70_a_missing_key_in_a_body_that_is_not_json_mentions_key_by() {
+async fn a_missing_key_in_a_body_that_is_not_json_mentions_key_by() {
     let lab = Lab::new().await;
     let service = lab.idempotency().sqs_with(
         |delivery: &Delivery| Ok(delivery.body().to_owned()),

@@ -241,9 +241,9 @@ impl fmt::Display for Day {
     }
 }
 
-// T22: py#8065
+// Reported in: py#8065
 #[tokio::test]
-async fn t22_keys_can_have_any_type_with_a_text_form() {
+async fn keys_can_have_any_type_with_a_text_form() {
     let lab = Lab::new().await;
     let id = "6f1ed002-ab5b-4f3b-9a0b-6a1f0b0f4a55";
     let by_id = lab
