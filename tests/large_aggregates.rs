@@ -90,7 +90,7 @@ async fn handled(parks: bool, succeeds: bool) -> usize {
         true => service.park_permanent("parked"),
         false => service.fingerprint_body(),
     };
-    let context = sqs::context(clock.now() + Duration::from_secs(900));
+    let context = sqs::context(clock.now() + Duration::from_mins(15));
     assert_eq!(service.process(event, &context).await.is_ok(), succeeds);
     let peak = peak_megabytes();
     println!("peak: {peak} MB");

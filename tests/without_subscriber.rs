@@ -55,7 +55,7 @@ async fn a_subscriber_is_asked_for_once_and_a_failure_names_its_message() {
             sqs::json(&json!({"id": "p-2", "fails": true})).with_id("m-2"),
         ];
         let batch = sqs::batch(messages.map(|message| message.record(1)));
-        let context = sqs::context(lab.now() + Duration::from_secs(60));
+        let context = sqs::context(lab.now() + Duration::from_mins(1));
         service.process(batch, &context).await.unwrap();
         let mut lines = LINES.take();
         if !log_keys {

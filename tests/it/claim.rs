@@ -190,7 +190,7 @@ async fn a_record_without_a_lease_is_held_until_it_expires() {
 #[tokio::test]
 async fn a_completed_record_ends_with_its_retention_though_dynamodb_deletes_late() {
     let lab = Lab::new().await;
-    let day = Duration::from_secs(24 * 60 * 60);
+    let day = Duration::from_hours(24);
     let idempotency = lab.builder().retention(day).build().unwrap();
     assert_eq!(lab.pay(&idempotency).await.unwrap(), paid());
     lab.clock.advance(day);

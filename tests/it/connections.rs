@@ -16,7 +16,7 @@ use lambda_idempotency_testing::DynamoDb;
 use crate::support::{Fault, Lab, is_child_with, text};
 
 const SHORT: Duration = Duration::from_millis(20);
-const LONG: Duration = Duration::from_secs(60);
+const LONG: Duration = Duration::from_mins(1);
 
 /// The variable that Lambda sets for a function.
 const ON_LAMBDA: &str = "AWS_LAMBDA_RUNTIME_API";

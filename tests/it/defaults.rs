@@ -8,7 +8,7 @@ use crate::support::{Fault, Lab};
 
 const MILLI: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY: Duration = Duration::from_hours(24);
 
 #[tokio::test]
 async fn a_deadline_beyond_24_hours_is_replaced_by_one_in_30_seconds() {

@@ -101,7 +101,7 @@ async fn the_relay_reads_the_named_table() {
         if is_child_with(&[("OUTBOX_TABLE", table)]) {
             let (lab, aws) = sandbox().await;
             let outbox = Outbox::from_env(&aws).unwrap().clock(lab.clock().clone());
-            let swept = outbox.sweep(lab.now() + Duration::from_secs(60)).await;
+            let swept = outbox.sweep(lab.now() + Duration::from_mins(1)).await;
             assert_eq!(swept.is_ok(), exists, "{swept:?}");
         }
     }

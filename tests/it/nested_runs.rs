@@ -40,7 +40,7 @@ fn on_small_stack(test: impl AsyncFnOnce() + Send + 'static) {
 fn eight_runs_can_be_inside_each_other_and_a_ninth_is_refused() {
     on_small_stack(async || {
         let lab = Lab::new().await;
-        let deadline = lab.clock.now() + Duration::from_secs(300);
+        let deadline = lab.clock.now() + Duration::from_mins(5);
         for levels in [9, 30, 10_000] {
             let refused = nest(lab.idempotency(), levels, levels, deadline).await;
             let error = refused.unwrap_err().to_string();

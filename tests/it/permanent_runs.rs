@@ -65,7 +65,7 @@ async fn the_wrappers_that_the_rustdoc_names_hide_it() {
 
 #[tokio::test]
 async fn retry_after_makes_it_temporary() {
-    let later: Wrap = |error| HandlerError::retry_after(Duration::from_secs(60), error);
+    let later: Wrap = |error| HandlerError::retry_after(Duration::from_mins(1), error);
     assert_eq!(kind_after(later, permanent()).await, ErrorKind::Handler);
 }
 

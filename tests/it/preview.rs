@@ -65,7 +65,7 @@ async fn a_key_is_in_progress_until_its_lease_ends() {
         ref other => panic!("{other:?}"),
     };
     assert!(until > lambda_idempotency::Clock::now(&lab.clock));
-    lab.clock.advance(Duration::from_secs(60 * 60));
+    lab.clock.advance(Duration::from_hours(1));
     let later = preview(&lab, &[record]).await;
     assert!(matches!(later[0].forecast, Forecast::Run));
 }
@@ -203,6 +203,6 @@ async fn only_a_record_that_is_unfinished_and_has_not_expired_is_begun_with_anot
     };
     assert_eq!(are_begun(&same).await, [false, false]);
     assert_eq!(are_begun(&other).await, [false, true]);
-    lab.clock.advance(Duration::from_secs(365 * 24 * 60 * 60));
+    lab.clock.advance(Duration::from_hours(365 * 24));
     assert_eq!(are_begun(&other).await, [false, false]);
 }

@@ -72,7 +72,7 @@ async fn a_fifo_copy_on_day_41_and_an_outbox_s_copy_on_day_55_are_duplicates() {
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     let service = service.key(Key::body("/id").unwrap());
     for (days, id) in [(0, "first"), (41, "redriven"), (14, "of the outbox")] {
-        lab.clock.advance(Duration::from_secs(days * 24 * 60 * 60));
+        lab.clock.advance(Duration::from_hours(days * 24));
         let copy = batch([Record::payment(id, "p-1").in_group("g")]);
         assert!(lab.failures(&service, copy).await.is_empty());
         let outcome = if days == 0 { "completed" } else { "duplicate" };
@@ -85,7 +85,7 @@ async fn a_record_with_a_short_retention_does_not_expire_before_its_claim_ends()
     let lab = Lab::claiming_first().await;
     lab.clock.advance(Duration::from_millis(123));
     let builder = lab.builder().retention(Retention::hours(1));
-    let idempotency = builder.min_lease(Duration::from_secs(60 * 60));
+    let idempotency = builder.min_lease(Duration::from_hours(1));
     lab.pay(&idempotency.build().unwrap()).await.unwrap();
     let claim = &lab.wire.take_sent()[0].body["Item"];
     let number = |name: &str| claim[name]["N"].as_str().unwrap().parse::<u64>().unwrap();

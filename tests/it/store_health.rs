@@ -38,7 +38,7 @@ async fn messages_on_one_throttled_item_stop_no_other_message() {
         let hot = (0..3).map(|number| payment(number, "hot"));
         let others = (3..13).map(|number| payment(number, &format!("a-{number}")));
         let minutes = if is_at_commit { 15 } else { 1 };
-        let deadline = lab.clock.now() + Duration::from_secs(60 * minutes);
+        let deadline = lab.clock.now() + Duration::from_mins(minutes);
         let response = lab.process_until(deadline, &service, batch(hot.chain(others)));
         let failures = drive(&lab, response).await.unwrap().batch_item_failures;
         let mut ids: Vec<_> = failures

@@ -19,7 +19,7 @@ fn worker(lab: &Lab, clock_off_by: i64) -> Idempotency {
 
 /// Lets the other worker take the key over and pay.
 async fn pays(lab: &Lab, other: &Idempotency) {
-    let deadline = lab.clock.now() + Duration::from_secs(60);
+    let deadline = lab.clock.now() + Duration::from_mins(1);
     let done = other.run(KEY, &(), deadline, async |_| {
         Ok(pay(&lab.tables, &lab.payment()).returning("paid".to_owned()))
     });
@@ -232,7 +232,7 @@ async fn commit_just_before_the_takeover_wins_and_the_redelivery_is_a_duplicate(
 /// Completes the call's record as Powertools for AWS Lambda does after it lost the key: without a
 /// condition, and without a look at the other attributes.
 async fn complete_late(lab: &Lab) {
-    let expiration = lab.clock.now() + Duration::from_secs(3_600);
+    let expiration = lab.clock.now() + Duration::from_hours(1);
     let expiration = expiration.duration_since(UNIX_EPOCH).unwrap().as_secs();
     lab.direct
         .update_item()

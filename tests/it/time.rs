@@ -31,7 +31,11 @@ fn slow(lab: &Lab) -> SqsService<u64> {
 #[tokio::test]
 async fn a_past_deadline_claims_nothing_and_reports_everything() {
     let lab = Lab::new().await;
-    for past in [Duration::ZERO, Duration::from_millis(5), 14 * 60 * SECOND] {
+    for past in [
+        Duration::ZERO,
+        Duration::from_millis(5),
+        Duration::from_mins(14),
+    ] {
         let deadline = lab.clock.now() - past;
         let records = [Record::payment("m-1", "p-1"), Record::payment("m-2", "p-2")];
         let service = payments(&lab);
@@ -54,9 +58,9 @@ async fn an_implausible_deadline_is_replaced_by_the_fallback_deadline() {
     let now = lab.clock.now();
     let wrong = [
         // The deadline that `cargo lambda watch` reports.
-        std::time::UNIX_EPOCH + 600 * SECOND,
-        now - 16 * 60 * SECOND,
-        now + (24 * 60 + 1) * 60 * SECOND,
+        std::time::UNIX_EPOCH + Duration::from_mins(10),
+        now - Duration::from_mins(16),
+        now + Duration::from_mins(24 * 60 + 1),
     ];
     for (at, deadline) in wrong.into_iter().enumerate() {
         let record = Record::payment(&format!("m-{at}"), &format!("p-{at}"));
@@ -72,10 +76,10 @@ async fn an_implausible_deadline_is_replaced_by_the_fallback_deadline() {
 #[tokio::test]
 async fn a_deadline_of_a_managed_instance_is_accepted_and_its_record_outlives_it() {
     let lab = Lab::claiming_first().await;
-    let retention = std::time::Duration::from_secs(20 * 60);
+    let retention = Duration::from_mins(20);
     let idempotency = lab.builder().retention(retention).build().unwrap();
     for (at, minutes) in [30, 90].into_iter().enumerate() {
-        let deadline = lab.clock.now() + minutes * 60 * SECOND;
+        let deadline = lab.clock.now() + Duration::from_mins(minutes);
         // A call, because only its retention can be shorter than the lease.
         let key = format!("k-{at}");
         let work = |_| async { Ok(Transaction::new().returning(0_u8)) };
@@ -88,7 +92,7 @@ async fn a_deadline_of_a_managed_instance_is_accepted_and_its_record_outlives_it
             let value = sent[0].body["Item"][name]["N"].as_str().unwrap();
             value.parse().unwrap()
         };
-        let lease = lab.clock.millis() + u64::from(minutes) * 60_000;
+        let lease = lab.clock.millis() + minutes * 60_000;
         assert_eq!(claim("in_progress_expiration"), lease);
         assert!(claim("expiration") * 1_000 > lease);
     }
@@ -98,7 +102,11 @@ async fn a_deadline_of_a_managed_instance_is_accepted_and_its_record_outlives_it
 #[tokio::test]
 async fn the_lease_ends_with_the_invocation_unless_a_longer_one_is_set() {
     let lab = Lab::claiming_first().await;
-    let longer = lab.builder().min_lease(60 * SECOND).build().unwrap();
+    let longer = lab
+        .builder()
+        .min_lease(Duration::from_mins(1))
+        .build()
+        .unwrap();
     for (idempotency, lease) in [(lab.idempotency(), 5_000), (longer, 60_000)] {
         let service = idempotency.sqs(Bank(lab.tables.clone()));
         let deadline = lab.clock.now() + 5 * SECOND;
@@ -316,7 +324,7 @@ async fn each_context_gets_its_own_deadlines() {
         let response = lab.process_until(deadline, &service, batch([record]));
         let response = response.await.unwrap();
         assert!(response.batch_item_failures.is_empty());
-        lab.clock.advance(600 * SECOND);
+        lab.clock.advance(Duration::from_mins(10));
     }
     assert_eq!(lab.balance("a").await, 30);
 }
@@ -325,7 +333,7 @@ async fn each_context_gets_its_own_deadlines() {
 async fn an_unprotected_commit_is_not_sent_again_after_its_client_token_has_ended() {
     let lab = Lab::new().await;
     let started = lab.clock.now();
-    let after = |minutes: u64| started + Duration::from_secs(minutes * 60);
+    let after = |minutes: u64| started + Duration::from_mins(minutes);
     let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
     let service = service
         .key_by(|_| None)
@@ -342,14 +350,18 @@ async fn an_unprotected_commit_is_not_sent_again_after_its_client_token_has_ende
 async fn a_short_retention_counts_for_messages_and_is_warned_of_once() {
     let lab = Lab::new().await;
     let logs = crate::support::Logs::listen();
-    let idempotency = lab.builder().retention(16 * 60 * SECOND).build().unwrap();
+    let idempotency = lab
+        .builder()
+        .retention(Duration::from_mins(16))
+        .build()
+        .unwrap();
     let service = idempotency.sqs(async |_: Message<u32>| Ok(()));
     for outcome in [Outcome::Completed, Outcome::Duplicate, Outcome::Completed] {
         lab.process(&service, batch([Record::new("m-1", 1)]))
             .await
             .unwrap();
         assert_eq!(lab.take_report().outcome, outcome);
-        lab.clock.advance(10 * 60 * SECOND);
+        lab.clock.advance(Duration::from_mins(10));
     }
     assert_eq!(logs.text().matches("a retention of 960 s").count(), 1);
 }
@@ -357,12 +369,16 @@ async fn a_short_retention_counts_for_messages_and_is_warned_of_once() {
 #[tokio::test]
 async fn a_call_keeps_a_short_retention() {
     let lab = Lab::new().await;
-    let idempotency = lab.builder().retention(16 * 60 * SECOND).build().unwrap();
+    let idempotency = lab
+        .builder()
+        .retention(Duration::from_mins(16))
+        .build()
+        .unwrap();
     for _ in 0..2 {
         let work = async || Ok(Transaction::new().returning(String::new()));
         lab.run(&idempotency, &(), work).await.unwrap();
         assert_eq!(lab.take_report().outcome, Outcome::Completed);
-        lab.clock.advance(17 * 60 * SECOND);
+        lab.clock.advance(Duration::from_mins(17));
     }
 }
 

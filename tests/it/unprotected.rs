@@ -36,7 +36,7 @@ async fn a_commit_outlasts_an_outage_of_minutes_while_its_client_token_holds() {
         .key(Key::attribute("Missing"))
         .missing_key(MissingKey::RunUnprotected);
     let started = lab.clock.now();
-    let after = |minutes: u64| started + Duration::from_secs(minutes * 60);
+    let after = |minutes: u64| started + Duration::from_mins(minutes);
     lab.wire.next(COMMIT, Fault::LostReply);
     lab.wire.until(after(2), COMMIT, Fault::Refused);
     let one = batch([Record::payment("m", "p")]);

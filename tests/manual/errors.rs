@@ -106,7 +106,7 @@ async fn dead_letters_of_an_outage(retries: fn(aws_sdk_sqs::Client) -> SqsRetrie
     let sandbox = start().await;
     let (clock, end) = (
         sandbox.clock().clone(),
-        sandbox.now() + Duration::from_secs(600),
+        sandbox.now() + Duration::from_mins(10),
     );
     let service = sandbox
         .idempotency()
@@ -122,7 +122,7 @@ async fn dead_letters_of_an_outage(retries: fn(aws_sdk_sqs::Client) -> SqsRetrie
                 }
             }
         });
-    let mut queue = Queue::new().visibility_timeout(Duration::from_secs(180));
+    let mut queue = Queue::new().visibility_timeout(Duration::from_mins(3));
     queue.send(&Vec::from_iter(
         (0..200).map(|number| sqs::json(&number).with_id(format!("m-{number}"))),
     ));
@@ -166,7 +166,7 @@ async fn delays_follow_the_backoff_or_the_handler() {
         queue_with("p-2", 1).drain(&sandbox, &service).await.len(),
         5
     );
-    assert!(sandbox.now() >= began + Duration::from_secs(4 * 3600));
+    assert!(sandbox.now() >= began + Duration::from_hours(4));
 }
 
 #[tokio::test]

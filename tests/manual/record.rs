@@ -65,7 +65,7 @@ async fn a_record_is_in_progress_and_then_completed() {
     assert!(sandbox.deliver(&service, [&message]).await.has_crashed());
     assert_shown(&sandbox).await;
 
-    sandbox.advance(std::time::Duration::from_secs(180));
+    sandbox.advance(std::time::Duration::from_mins(3));
     sandbox
         .deliver(&service, [&message])
         .await

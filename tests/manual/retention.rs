@@ -20,7 +20,7 @@ async fn a_message_runs_again_after_its_record_has_expired() -> Result<(), TestE
         (89, Outcome::Duplicate),
         (2, Outcome::Completed),
     ] {
-        sandbox.advance(Duration::from_secs(days * 24 * 60 * 60));
+        sandbox.advance(Duration::from_hours(days * 24));
         sandbox
             .deliver(&service, [&message])
             .await

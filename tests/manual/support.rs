@@ -13,9 +13,9 @@ use tokio::sync::Barrier;
 
 pub type Item = HashMap<String, AttributeValue>;
 
-pub const MINUTE: Duration = Duration::from_secs(60);
-pub const HOUR: Duration = Duration::from_secs(60 * 60);
-pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+pub const MINUTE: Duration = Duration::from_mins(1);
+pub const HOUR: Duration = Duration::from_hours(1);
+pub const DAY: Duration = Duration::from_hours(24);
 
 pub fn text(text: &str) -> AttributeValue {
     AttributeValue::S(text.to_owned())

@@ -20,7 +20,7 @@ async fn start(
 }
 
 fn supervised(worker: Worker<Value>) -> Worker<Value> {
-    let worker = worker.give_up_after(Duration::from_secs(5 * 60));
+    let worker = worker.give_up_after(Duration::from_mins(5));
     worker.pollers(4)
 }
 

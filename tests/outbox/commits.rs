@@ -1,6 +1,7 @@
 //! Messages are committed with their write set, in one row.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use lambda_idempotency::{Key, MissingKey, Outbox, Outcome, Transaction};
 use lambda_idempotency_testing::{Fault, Mode, Request, Sandbox};
@@ -134,14 +135,14 @@ async fn a_commit_with_an_unknown_outcome_is_relayed_once_it_lands() -> Tested {
 #[tokio::test]
 async fn work_that_is_done_again_for_a_key_sends_a_new_message() -> Tested {
     let lab = start().await;
-    let shop = service(builder(&lab).retention(86_400 * SECOND), place);
+    let shop = service(builder(&lab).retention(Duration::from_hours(24)), place);
     let order = orders(1);
     for _ in 0..2 {
         lab.fail(SEND, denied());
         lab.deliver(&shop, &order)
             .await
             .assert_all(Outcome::Completed);
-        lab.advance(2 * 86_400 * SECOND);
+        lab.advance(Duration::from_hours(2 * 24));
     }
     lab.relay().await?;
     assert_eq!(lab.sent::<u32>(SHIPPING)?, [1, 1]);
@@ -378,7 +379,7 @@ async fn an_outbox_with_another_key_is_named_as_the_outbox() {
     let order = Transaction::new()
         .put("orders", serde_json::json!({ "id": "o-1" }))
         .send("mail", "o-1");
-    let deadline = lab.now() + std::time::Duration::from_secs(30);
+    let deadline = lab.now() + Duration::from_secs(30);
     let error = idempotency
         .run("o-1", &(), deadline, async |_| Ok(order))
         .await

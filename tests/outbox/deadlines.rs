@@ -1,5 +1,7 @@
 //! Functions and relays plan their time, so that no message is sent twice (O6). Times are virtual.
 
+use std::time::Duration;
+
 use lambda_idempotency::{Clock as _, Message, OutgoingMessage, Transaction};
 use lambda_idempotency_testing::sqs;
 use lambda_runtime::{LambdaEvent, Service as _};
@@ -91,7 +93,10 @@ fn calls_with_one_deadline_send_again_ten_seconds_after_a_slow_answer() -> Teste
     let slow_queue: fn(&str) -> u64 = |name| if name == SHIPPING { 600 } else { 0 };
     for latency in [slow_table, slow_queue] {
         let timed = Timed::new(latency);
-        let (function, deadline) = (timed.function(), timed.clock.now() + 900 * SECOND);
+        let (function, deadline) = (
+            timed.function(),
+            timed.clock.now() + Duration::from_mins(15),
+        );
         let mut sent = Vec::new();
         for (order, millis) in (1..).zip([0, 0, 9_999, 1, 0]) {
             timed.clock.advance(millis * SECOND / 1000);

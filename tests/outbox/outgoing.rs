@@ -13,7 +13,9 @@ fn remind(_: u32) -> Transaction {
         .number_attribute("tenant", 7);
     Transaction::new().send(
         "mail",
-        message.binary_attribute("sign", b"a").delay(600 * SECOND),
+        message
+            .binary_attribute("sign", b"a")
+            .delay(Duration::from_mins(10)),
     )
 }
 
@@ -29,7 +31,7 @@ async fn the_relay_sends_the_attributes_and_the_rest_of_the_delay() -> Tested {
     assert_eq!(attributes, [Some("Due"), Some("7"), Some("YQ==")]);
     assert_eq!(
         sent.delay(),
-        Some(600 * SECOND - lab.now().duration_since(committed)?)
+        Some(Duration::from_mins(10) - lab.now().duration_since(committed)?)
     );
     Ok(())
 }
@@ -193,7 +195,7 @@ fn the_names_and_values_of_attributes_count_toward_the_255_kilobytes() {
 
 #[tokio::test]
 async fn a_message_can_be_delayed_by_15_minutes_and_no_longer() {
-    const LONGEST: Duration = Duration::from_secs(15 * 60);
+    const LONGEST: Duration = Duration::from_mins(15);
     let lab = start().await;
     let shop = shop(&lab, |order| {
         Transaction::new().send("mail", OutgoingMessage::json(order).delay(LONGEST))

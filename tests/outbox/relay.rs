@@ -1,6 +1,7 @@
 //! The relay sends what functions have left (O5).
 
 use std::pin::pin;
+use std::time::Duration;
 
 use lambda_idempotency::{Error, ErrorKind};
 use lambda_idempotency_testing::{Fault, Sandbox, sqs};
@@ -42,7 +43,7 @@ async fn with_two_pages() -> Sandbox {
 async fn a_row_belongs_to_its_function_for_a_minute() -> Tested {
     let lab = start().await;
     leave(&lab, place).await;
-    lab.advance(60 * SECOND);
+    lab.advance(Duration::from_mins(1));
     assert_eq!(sweep(&lab).await?, 0);
     lab.advance(SECOND / 1000);
     assert_eq!([sweep(&lab).await?, sweep(&lab).await?], [1, 0]);
@@ -73,7 +74,7 @@ async fn the_service_stops_five_seconds_before_its_end() -> Tested {
     let mut invoke = || {
         relay.call(LambdaEvent::new(
             json!({}),
-            sqs::context(lab.now() + 60 * SECOND),
+            sqs::context(lab.now() + Duration::from_mins(1)),
         ))
     };
     lab.fail(SEND, Fault::Silence(55 * SECOND));
@@ -161,7 +162,7 @@ async fn a_waiting_row_is_a_warning_and_after_ten_minutes_an_error() -> Tested {
     lab.fail(SEND, denied());
     assert_eq!(sweep(&lab).await?, 0);
     assert_eq!(logs.levels(), [Level::WARN]);
-    for (id, time) in [(2, SECOND), (3, 13 * 86_400 * SECOND)] {
+    for (id, time) in [(2, SECOND), (3, Duration::from_hours(13 * 24))] {
         lab.advance(time);
         seed(&lab, [due_row(&lab, id, SHIPPING)]).await?;
         lab.fail(SEND, denied());
@@ -183,7 +184,7 @@ async fn a_row_with_an_unknown_member_waits_for_a_newer_relay() -> Tested {
     seed(&lab, [newer.clone(), due_row(&lab, 2, MAIL)]).await?;
     assert_eq!(sweep(&lab).await?, 1);
     assert_eq!(rows(&lab).await, [newer]);
-    lab.advance(600 * SECOND);
+    lab.advance(Duration::from_mins(10));
     for text in [logs.text(), sweep(&lab).await.unwrap_err().to_string()] {
         assert_says(&text, &[&id_of(1), "update the relay"]);
         assert!(!text.contains("secret") && !text.contains("is behind"));
@@ -317,7 +318,7 @@ async fn a_row_that_its_receiver_may_have_forgotten_is_held_until_it_is_renewed(
     let lab = start().await;
     lab.fail(REMOVE, denied());
     complete(&lab, &shop(&lab, place), 1).await;
-    lab.advance(14 * 86_400 * SECOND);
+    lab.advance(Duration::from_hours(14 * 24));
     let error = lab.relay().await.unwrap_err();
     let (mut row, now) = (rows(&lab).await.remove(0), lab.clock().millis());
     assert!(!error.to_string().contains("is behind"), "{error}");

@@ -14,8 +14,8 @@ use crate::logs::Logs;
 use crate::support::*;
 use crate::timed::{Answer, Timed};
 
-const GRACE: Duration = Duration::from_secs(15 * 60);
-const HOUR: Duration = Duration::from_secs(60 * 60);
+const GRACE: Duration = Duration::from_mins(15);
+const HOUR: Duration = Duration::from_hours(1);
 const MILLI: Duration = Duration::from_millis(1);
 const ADVICE: [&str; 2] = ["no relay has ever run", "Deploy the relay"];
 
@@ -261,7 +261,7 @@ async fn a_check_that_fails_lets_the_commits_of_a_minute_go_on() -> Tested {
     let shop = process(&lab).build()?;
     lab.fail(lambda_idempotency_testing::Request::Outbox, denied());
     send(&lab, &shop, 1).await?;
-    lab.advance(60 * SECOND - MILLI);
+    lab.advance(Duration::from_mins(1) - MILLI);
     send(&lab, &shop, 2).await?;
     assert_eq!(checks(&lab), 1);
     assert_says(logs.text(), &["could not check", "dynamodb:UpdateItem"]);

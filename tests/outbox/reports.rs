@@ -15,7 +15,7 @@ fn the_relay_logs_what_it_has_sent_and_warns_of_a_row_that_has_waited_14_hours()
     for (minutes, hours) in [(0, None), (839, None), (840, Some(14)), (6030, Some(100))] {
         let (timed, logs) = (Timed::new(|_| 0), Logs::listen());
         timed.add(1, &[(MAIL, ""); 2]);
-        timed.clock.advance(minutes * 60 * SECOND);
+        timed.clock.advance(Duration::from_mins(minutes));
         assert_eq!([timed.relay(55)?, timed.relay(55)?], [2, 0]);
         assert_says(logs.text(), &["has sent 2 messages"]);
         if let Some(hours) = hours {

@@ -171,7 +171,10 @@ async fn copies_share_their_identity_and_a_fifo_queue_drops_them_for_five_minute
 #[tokio::test]
 async fn a_long_batch_leaves_to_the_relay_what_is_almost_due() -> Tested {
     crate::logs::install();
-    let lab = Sandbox::builder().timeout(300 * SECOND).start().await?;
+    let lab = Sandbox::builder()
+        .timeout(Duration::from_mins(5))
+        .start()
+        .await?;
     let (clock, logs) = (lab.clock().clone(), Logs::listen());
     let shop = builder(&lab).build()?.sqs(move |order: Message<u32>| {
         clock.advance(57 * SECOND);
@@ -301,7 +304,7 @@ async fn the_calls_of_one_invocation_wait_once_for_a_silent_queue() -> Tested {
     }
     assert_eq!(lab.now(), began + 2 * SECOND);
     lab.wire().heal();
-    call(4, began + 60 * SECOND).await?;
+    call(4, began + Duration::from_mins(1)).await?;
     assert_eq!(copies(&lab, SHIPPING), "4");
     Ok(())
 }

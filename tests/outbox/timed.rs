@@ -259,7 +259,7 @@ impl Timed {
         let began = self.clock.now();
         let end = self.run(self.outbox().sweep(began + seconds * SECOND));
         assert!(self.clock.now() <= began + (seconds + 4) * SECOND);
-        self.clock.set(began + 60 * SECOND);
+        self.clock.set(began + Duration::from_mins(1));
         end
     }
 

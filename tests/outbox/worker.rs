@@ -1,5 +1,7 @@
 //! A worker sends outgoing messages as a function does, and runs the relay.
 
+use std::time::Duration;
+
 use lambda_idempotency::{Clock as _, Message};
 use tracing::Level;
 
@@ -62,7 +64,7 @@ async fn a_worker_scans_once_a_minute_although_its_last_scan_has_failed() -> Tes
 
 #[tokio::test]
 async fn a_backlog_of_one_queue_does_not_put_off_the_next_sweep() -> Tested {
-    for timeout in [20 * SECOND, 900 * SECOND] {
+    for timeout in [20 * SECOND, Duration::from_mins(15)] {
         let timed = Timed::new(|name| if name == "Scan" { 20 } else { 2_000 });
         timed.add(90, &[(MAIL, "one group"); 30]);
         let service = timed.function().sqs(async |_: Message<u32>| Ok(()));

@@ -49,7 +49,7 @@ impl Iterator for Events {
 /// Returns an invocation with five minutes left.
 #[must_use]
 pub fn context() -> Context {
-    sqs::context(SystemTime::now() + Duration::from_secs(300))
+    sqs::context(SystemTime::now() + Duration::from_mins(5))
 }
 
 /// Drives a function through the events.

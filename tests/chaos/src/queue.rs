@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_message_is_hidden_and_then_returns_with_its_receives_counted() {
-        let mut hidden = queue(Duration::from_secs(3_600));
+        let mut hidden = queue(Duration::from_hours(1));
         assert_eq!(hidden.receive(10).len(), 1);
         assert!(hidden.receive(10).is_empty());
 

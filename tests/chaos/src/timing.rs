@@ -12,7 +12,7 @@ pub(crate) const VISIBILITY: Duration = Duration::from_millis(4_000);
 pub(crate) const SCHEDULE: Duration = Duration::from_millis(300);
 
 /// The age that the relay's scans add to each row. A row is then due when its invocation is over, not after a minute.
-pub(crate) const AGING: Duration = Duration::from_secs(60).saturating_sub(TIME_OUT);
+pub(crate) const AGING: Duration = Duration::from_mins(1).saturating_sub(TIME_OUT);
 
 /// The time after the deadline at which Lambda ends the function.
 pub(crate) const GRACE: Duration = Duration::from_millis(200);

@@ -45,7 +45,7 @@ async fn a_consumer_needs_a_valid_name() {
 async fn a_retention_that_is_too_short_or_in_other_units_is_refused() {
     let lab = Lab::new().await;
     refused(
-        lab.builder().retention(Duration::from_secs(60)),
+        lab.builder().retention(Duration::from_mins(1)),
         &["60 s", "shorter", "960 s"],
     );
     refused(lab.builder().retention(Duration::ZERO), &["0 s", "shorter"]);
@@ -57,7 +57,7 @@ async fn a_retention_that_is_too_short_or_in_other_units_is_refused() {
     refused(
         lab.builder()
             .retention(Retention::hours(1))
-            .min_lease(Duration::from_secs(2 * 60 * 60)),
+            .min_lease(Duration::from_hours(2)),
         &["3600 s", "7200 s", "lease"],
     );
 }
@@ -80,7 +80,7 @@ async fn a_retention_lasts_from_16_minutes_to_10_years() {
 #[tokio::test]
 async fn a_retention_below_14_hours_gets_a_warning() {
     let lab = Lab::new().await;
-    let enough = Duration::from_secs(14 * 3_600);
+    let enough = Duration::from_hours(14);
     for (retention, levels) in [
         (enough - Duration::from_secs(1), &[Level::WARN][..]),
         (enough, &[]),
@@ -122,7 +122,7 @@ async fn durations_that_are_too_short_are_refused() {
         lab.builder().max_commit_reserve(zero),
         &["`max_commit_reserve` is zero"],
     );
-    let day = Duration::from_secs(24 * 3_600);
+    let day = Duration::from_hours(24);
     refused(
         lab.builder()
             .fallback_deadline(day + Duration::from_secs(1)),

@@ -195,7 +195,7 @@ async fn a_message_that_keeps_losing_stops_after_30_runs_or_at_the_time_limit() 
         });
         let builder = lab.builder().max_retry_time(Duration::from_secs(seconds));
         let service = builder.build().unwrap().sqs(loses);
-        let deadline = lab.clock.now() + Duration::from_secs(900);
+        let deadline = lab.clock.now() + Duration::from_mins(15);
         let response = lab.process_until(deadline, &service, numbers([1])).await;
         assert_eq!(response.unwrap().batch_item_failures.len(), 1);
         assert_eq!(teams.reads(), runs);

@@ -209,7 +209,7 @@ async fn only_a_temporary_error_after_the_loss_gets_a_rerun() {
         ),
         #[cfg(feature = "sqs-visibility")]
         (
-            |error| Err(HandlerError::retry_after(Duration::from_secs(60), error)),
+            |error| Err(HandlerError::retry_after(Duration::from_mins(1), error)),
             Some(Reason::Handler),
         ),
         (|_| panic!("no seat"), Some(Reason::Panic)),

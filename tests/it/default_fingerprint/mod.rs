@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use self::End::{Completed, Duplicate, Mismatch};
 
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY: Duration = Duration::from_hours(24);
 
 #[derive(Deserialize)]
 #[expect(dead_code, reason = "the fields only have to be read")]

@@ -180,7 +180,7 @@ async fn a_long_claim_is_warned_of_in_the_pipe_of_a_stream() {
     for (name, warnings) in [("pipe-from-sqs", 0), ("pipe-from-kinesis", 1)] {
         let lab = Lab::claiming_first().await;
         let logs = crate::support::Logs::listen();
-        let builder = lab.builder().min_lease(std::time::Duration::from_secs(900));
+        let builder = lab.builder().min_lease(std::time::Duration::from_mins(15));
         let handler = async |_: lambda_idempotency::Message<
             serde_json::Value,
             lambda_idempotency::Event,

@@ -92,7 +92,7 @@ impl Clock for Bell {
 
 /// Limits the real time of a test that could otherwise run forever.
 async fn within_reason<F: Future>(work: F) -> F::Output {
-    let reason = Duration::from_secs(60);
+    let reason = Duration::from_mins(1);
     tokio::time::timeout(reason, work)
         .await
         .expect("it does not end at its deadline")

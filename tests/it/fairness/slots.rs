@@ -42,7 +42,7 @@ fn invocation(lab: &Lab) -> lambda_runtime::Context {
 
 /// Runs a batch, which never ends if the healthy payment can't start.
 async fn expect_both_done(lab: &Lab, batch: impl Future) {
-    let ended = tokio::time::timeout(Duration::from_secs(60), batch).await;
+    let ended = tokio::time::timeout(Duration::from_mins(1), batch).await;
     assert!(ended.is_ok(), "the healthy payment has not started");
     let outcomes = lab.take_outcomes();
     let count = |word| outcomes.iter().filter(|one| one.contains(word)).count();

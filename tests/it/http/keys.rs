@@ -285,8 +285,7 @@ async fn a_webhook_that_is_retried_after_25_hours_or_59_days_gets_the_stored_rep
     let service = bank(&lab, &lab.idempotency()).key_at("/id").unwrap();
     assert_eq!(service.process(request("k")).await.status(), 201);
     for hours in [25, 58 * 24] {
-        lab.clock
-            .advance(std::time::Duration::from_secs(hours * 60 * 60));
+        lab.clock.advance(std::time::Duration::from_hours(hours));
         assert!(is_replayed(&service.process(request("k")).await));
     }
     assert_eq!(lab.balance("a").await, 10);

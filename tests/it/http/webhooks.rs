@@ -367,7 +367,7 @@ async fn a_webhook_gets_409_from_a_claim_and_runs_after_that_attempt_has_crashed
         assert_eq!(early.headers()["retry-after"], "5");
         assert_eq!(lab.take_report().outcome, Outcome::InProgress);
 
-        lab.clock.advance(Duration::from_secs(3_600));
+        lab.clock.advance(Duration::from_hours(1));
         let late = service.process(event(10, 3)).await;
         assert!(late.status() == 201 && !is_replayed(&late), "{late:?}");
         assert_eq!(lab.balance("a").await, 10);

@@ -56,7 +56,7 @@ async fn an_id_keeps_its_key_up_to_the_1_024_bytes_of_a_sort_key() {
     let lab = Lab::new().await;
     let table = lab.create_table("composite", &["pk", "sk"]).await;
     let store = DynamoDbStore::new(lab.client.clone(), table).composite_key("pk", "done", "sk");
-    let store = store.attempt_timeout(Duration::from_secs(60));
+    let store = store.attempt_timeout(Duration::from_mins(1));
     let idempotency = lab.builder_on(store).build().unwrap();
     let deadline = lab.clock.now() + Duration::from_secs(30);
     for (start, is_of_message) in [("tests#", true), ("tests#%run#", false)] {

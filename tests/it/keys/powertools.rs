@@ -126,7 +126,7 @@ async fn a_key_that_recurs_daily_is_refused_until_the_retention_is_set() {
     for _ in 0..2 {
         lab.failures(&service, purchase()).await;
         assert_eq!(lab.take_outcomes(), ["m completed"]);
-        lab.clock.advance(Duration::from_secs(24 * 60 * 60));
+        lab.clock.advance(Duration::from_hours(24));
     }
 }
 

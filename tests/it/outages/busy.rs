@@ -1,5 +1,7 @@
 //! A store that throttles for a while, or whose items are in other transactions.
 
+use std::time::Duration;
+
 use lambda_idempotency::{Clock as _, HandlerError, Message, Outcome, Transaction};
 
 use super::{SECOND, assert_exact, assert_recovers, deliver, done, lab, messages};
@@ -22,7 +24,7 @@ async fn throttling_for_45_seconds_is_reported_and_the_next_delivery_completes_a
         let ends = lab.clock.now() + 45 * SECOND;
         lab.store_fails_until(ends, &Fault::code(code));
         let messages = messages(50);
-        let reported = deliver(&lab, &service, &messages, 60 * SECOND).await;
+        let reported = deliver(&lab, &service, &messages, Duration::from_mins(1)).await;
         // Ten at once, and each a little more than once per second.
         let requests = lab.wire.take_operations().len();
         assert!(requests <= 10 * 60 * 3 / 2, "{requests}");
@@ -35,12 +37,16 @@ async fn throttling_for_45_seconds_is_reported_and_the_next_delivery_completes_a
 #[tokio::test]
 async fn throttling_that_ends_within_the_retry_time_is_waited_out() {
     let lab = lab().await;
-    let idempotency = lab.builder().max_retry_time(60 * SECOND).build().unwrap();
+    let idempotency = lab
+        .builder()
+        .max_retry_time(Duration::from_mins(1))
+        .build()
+        .unwrap();
     let service = idempotency.sqs(Bank(lab.tables.clone()));
     let ends = lab.clock.now() + 30 * SECOND;
     lab.store_fails_until(ends, &Fault::code("ThrottlingException"));
     let messages = messages(1);
-    let reported = deliver(&lab, &service, &messages, 60 * SECOND).await;
+    let reported = deliver(&lab, &service, &messages, Duration::from_mins(1)).await;
     assert!(reported.is_empty());
     assert_exact(&lab, &messages, &reported).await;
     // A little more than one per second.

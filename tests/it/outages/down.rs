@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use lambda_idempotency::{HandlerError, Message, SqsService, Transaction};
 use serde_json::json;
 
-use super::{
-    SECOND, asked_for, assert_exact, assert_none_lost, assert_recovers, deliver, lab, messages,
-};
+use super::{asked_for, assert_exact, assert_none_lost, assert_recovers, deliver, lab, messages};
 use crate::support::{Bank, Fault, Lab, Payment, pay};
 
 /// Returns the answers, or the silence, of a store that applies nothing.
@@ -44,7 +43,7 @@ async fn a_store_that_is_down_gets_few_requests_and_all_messages_are_reported() 
         let service = lab.idempotency().sqs(Bank(lab.tables.clone()));
         lab.store_fails(&fault);
         let messages = messages(60);
-        let reported = deliver(&lab, &service, &messages, 60 * SECOND).await;
+        let reported = deliver(&lab, &service, &messages, Duration::from_mins(1)).await;
         assert_eq!(reported.len(), 60, "{fault:?}");
         assert!(lab.wire.most_in_flight() <= 10);
         let requests: u32 = lab.take_reports().iter().map(|told| told.requests).sum();
@@ -80,7 +79,7 @@ async fn a_store_that_goes_down_mid_batch_keeps_finished_work_and_the_rest_is_re
         let lab = Arc::new(lab().await);
         let service = breaks_after(&lab, 20, fault.clone());
         let messages = messages(60);
-        let reported = deliver(&lab, &service, &messages, 60 * SECOND).await;
+        let reported = deliver(&lab, &service, &messages, Duration::from_mins(1)).await;
         // Those that were running, and as many as it takes to see that the store is down.
         let tried = asked_for(&lab).len();
         assert!(tried <= MOST_TRIED, "{tried} were tried: {fault:?}");
@@ -106,7 +105,7 @@ async fn a_store_that_applies_without_answering_loses_and_repeats_nothing() {
         let lab = Arc::new(lab().await);
         let service = breaks_after(&lab, 20, fault.clone());
         let messages = messages(60);
-        let reported = deliver(&lab, &service, &messages, 60 * SECOND).await;
+        let reported = deliver(&lab, &service, &messages, Duration::from_mins(1)).await;
         assert!(reported.len() >= 30, "{}: {fault:?}", reported.len());
         assert_none_lost(&lab, &messages, &reported).await;
         assert_recovers(&lab, &service, &messages, &reported).await;

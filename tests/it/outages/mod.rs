@@ -98,7 +98,7 @@ async fn assert_recovers(
     lab.wire.heal();
     lab.clock.advance(61 * SECOND);
     let again: Vec<String> = reported.iter().cloned().collect();
-    let left = deliver(lab, service, &again, 600 * SECOND).await;
+    let left = deliver(lab, service, &again, Duration::from_mins(10)).await;
     assert!(left.is_empty(), "{left:?}");
     assert_eq!(done(lab).await.len(), messages.len());
 }

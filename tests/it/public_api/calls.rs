@@ -306,7 +306,7 @@ async fn the_clock_of_the_system_is_the_default_and_its_time_is_now() {
         .consumer("tests")
         .build()
         .unwrap();
-    let deadline = SystemClock.now() + Duration::from_secs(60);
+    let deadline = SystemClock.now() + Duration::from_mins(1);
     let done = idempotency.run("k", &(), deadline, async |_| Ok(())).await;
     assert_eq!(done.unwrap(), Done::Completed(()));
     let expiration = lab.record(CALL).await.unwrap()["expiration"].clone();

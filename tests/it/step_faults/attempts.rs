@@ -102,7 +102,7 @@ async fn no_step_begins_after_the_time_of_its_attempt() {
                 let (calls, clock) = (calls.clone(), clock.clone());
                 async move {
                     // The process was frozen, and another attempt may have the key.
-                    clock.advance(Duration::from_secs(3_600));
+                    clock.advance(Duration::from_hours(1));
                     message.step("late", calls.returning(1)).await?;
                     Ok(())
                 }
@@ -275,7 +275,7 @@ async fn a_takeover_by_one_that_does_not_know_steps_drops_their_results() {
 #[tokio::test]
 async fn a_result_is_kept_for_the_retention_after_a_long_lease() {
     let lab = lab().await;
-    let (calls, hour) = (Calls::default(), Duration::from_secs(3_600));
+    let (calls, hour) = (Calls::default(), Duration::from_hours(1));
     let idempotency = lab
         .builder()
         .strict_steps()

@@ -232,7 +232,7 @@ async fn a_step_around_a_run_does_not_store_its_failure_as_a_decline() {
         });
         first.await.unwrap_err();
         // A dropped `run` holds its key until its lease ends.
-        lab.clock.advance(Duration::from_secs(60));
+        lab.clock.advance(Duration::from_mins(1));
         let second = run(&lab, async |outer: Attempt| {
             let payment = outer.step("payment", async |_| {
                 let inner = run_under(&lab, "inner", async |inner: Attempt| {

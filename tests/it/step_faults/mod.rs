@@ -181,7 +181,7 @@ async fn read(lab: &Lab) -> Stored {
 
 async fn read_under(lab: &Lab, key: &str) -> Stored {
     let store = DynamoDbStore::new(lab.direct.clone(), &lab.tables.records);
-    let store = store.attempt_timeout(Duration::from_secs(60));
+    let store = store.attempt_timeout(Duration::from_mins(1));
     match store.read(&format!("{CONSUMER}#{key}")).await {
         Ok(RecordView::Record(record)) => record,
         other => panic!("{other:?}"),

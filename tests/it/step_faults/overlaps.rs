@@ -61,7 +61,7 @@ async fn crash_in_a_window(lab: &Lab, count: usize, width: usize) {
     };
     tokio::select! {
         ended = run(lab, work) => panic!("{ended:?}"),
-        () = crash.reached() => lab.clock.advance(Duration::from_secs(60)),
+        () = crash.reached() => lab.clock.advance(Duration::from_mins(1)),
     }
 }
 

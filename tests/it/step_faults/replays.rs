@@ -45,7 +45,7 @@ async fn a_replayed_decline_does_not_hide_the_step_next_to_it_after_a_crash() {
     });
     tokio::select! {
         _ = first => panic!("the attempt hangs"),
-        () = crash.notified() => lab.clock.advance(Duration::from_secs(60)),
+        () = crash.notified() => lab.clock.advance(Duration::from_mins(1)),
     }
     let ended = run(&lab, async |attempt: Attempt| {
         decline_next_to_a_charge(&attempt, pending::<()>()).await;

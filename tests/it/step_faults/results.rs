@@ -224,7 +224,7 @@ async fn results_are_in_no_error_log_or_report() {
             Ok(())
         })
         .key(Key::message_id());
-    lab.clock.advance(Duration::from_secs(2 * 3_600));
+    lab.clock.advance(Duration::from_hours(2));
     assert_eq!(lab.failures(&service, one()).await, ["m"]);
     let told = told.lock().unwrap();
     assert!(told.contains("of another type"), "{told}");

@@ -300,7 +300,7 @@ async fn only_a_completed_record_under_the_default_key_makes_a_duplicate() {
 #[tokio::test]
 async fn a_read_of_the_batch_that_hangs_leaves_time_for_the_handlers() {
     let lab = Lab::with_clock(ManualClock::driven()).await;
-    let minute = Duration::from_secs(60);
+    let minute = Duration::from_mins(1);
     lab.wire.next(READ_GROUP, Fault::SlowToArrive(minute));
     let (clock, table) = (lab.clock.clone(), lab.tables.accounts.clone());
     let count_slowly = move |message: Message<super::Entry, KinesisRecord>| {

@@ -58,7 +58,7 @@ async fn with_parking_it_is_parked_once() {
     assert_eq!(ends(&lab), [COMPLETED, PARKED, PARKED, COMPLETED]);
     let items = assert_parked(&lab, &parked).await;
 
-    lab.clock.advance(Duration::from_secs(60));
+    lab.clock.advance(Duration::from_mins(1));
     lab.stream(&service, &records(&story())).await.unwrap();
     let again = [None, PARKED.1, PARKED.1, None].map(|reason| (Outcome::Duplicate, reason));
     assert_eq!(ends(&lab), again);

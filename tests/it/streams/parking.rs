@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{Entry, base64, entries, event, example, idempotency, kinesis, record, sequence};
 use crate::support::{CONSUMER, Fault, Lab, Logs, number, text};
 
-const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+const YEAR: Duration = Duration::from_hours(365 * 24);
 
 fn hopeless_body() -> Value {
     json!({ "id": "never", "fails": "always" })

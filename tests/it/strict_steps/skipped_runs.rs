@@ -255,7 +255,7 @@ async fn a_run_of_another_consumer_is_due_unless_it_is_in_another_table_or_has_e
             false => lab.tables.records.clone(),
         };
         let store = DynamoDbStore::new(lab.client.clone(), table);
-        let other = lab.builder_on(store.attempt_timeout(Duration::from_secs(60)));
+        let other = lab.builder_on(store.attempt_timeout(Duration::from_mins(1)));
         let other = other.consumer("payments").retention(Retention::hours(2));
         let other = other.strict_steps().build().unwrap();
         let ended = function.attempt(async |_| {

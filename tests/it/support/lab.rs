@@ -124,7 +124,7 @@ impl Lab {
     /// faults.
     pub fn store(&self) -> DynamoDbStore {
         DynamoDbStore::new(self.client.clone(), &self.tables.records)
-            .attempt_timeout(Duration::from_secs(60))
+            .attempt_timeout(Duration::from_mins(1))
     }
 
     pub fn builder(&self) -> IdempotencyBuilder {

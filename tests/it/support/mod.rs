@@ -34,7 +34,7 @@ use std::time::Duration;
 use aws_sdk_dynamodb::types::AttributeValue;
 
 pub const fn hours(hours: u64) -> Duration {
-    Duration::from_secs(hours * 60 * 60)
+    Duration::from_hours(hours)
 }
 
 pub fn text(text: &str) -> AttributeValue {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::support::{Fault, Logs, Wrapped, install_logs, of_this_run};
 
-const HOUR: Duration = Duration::from_secs(60 * 60);
+const HOUR: Duration = Duration::from_hours(1);
 
 async fn lab() -> Sandbox {
     install_logs();
@@ -357,7 +357,7 @@ async fn a_silent_dead_letter_queue_leaves_time_for_the_delays() {
 #[tokio::test]
 async fn the_delay_of_an_inner_run_is_kept() {
     let lab = crate::support::Lab::new().await;
-    let (idempotency, delay) = (lab.idempotency(), Duration::from_secs(3600));
+    let (idempotency, delay) = (lab.idempotency(), Duration::from_hours(1));
     let closed = async || Err(HandlerError::retry_after(delay, "closed"));
     let work = async || {
         Err(lab
@@ -373,7 +373,7 @@ async fn the_delay_of_an_inner_run_is_kept() {
 #[tokio::test]
 async fn the_delay_of_an_inner_run_is_kept_in_an_error_of_the_user_s() {
     let lab = crate::support::Lab::new().await;
-    let (idempotency, delay) = (lab.idempotency(), Duration::from_secs(3600));
+    let (idempotency, delay) = (lab.idempotency(), Duration::from_hours(1));
     let closed = async || Err(HandlerError::retry_after(delay, "closed"));
     let work = async || {
         let failed = lab.run_under(&idempotency, "inner", closed).await;

@@ -277,8 +277,7 @@ async fn the_redrive_policy_is_read_again_after_some_minutes() {
     let (service, mut queue) = (refusing(&lab), Queue::new());
     let mut requests = Vec::new();
     for minutes in [0, 1, 5] {
-        lab.clock()
-            .advance(std::time::Duration::from_secs(60 * minutes));
+        lab.clock().advance(std::time::Duration::from_mins(minutes));
         queue.send([&sqs::json(&minutes)]);
         requests.push(super::to_sqs(&queue.poll(&lab, &service).await.unwrap()));
     }

@@ -1,5 +1,7 @@
 //! A worker whose client does not fit its queue, or whose requests fail.
 
+use std::time::Duration;
+
 use aws_sdk_dynamodb::types::AttributeValue;
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::Region;
@@ -40,7 +42,7 @@ async fn every_request_goes_to_the_region_of_the_queue() -> Result<(), TestError
     let handler = async |message: Message<u32>| match message.body {
         1 => Ok(append(1)),
         2 => Err(HandlerError::permanent("never")),
-        _ => Err(HandlerError::retry_after(60 * SECOND, "not now")),
+        _ => Err(HandlerError::retry_after(Duration::from_mins(1), "not now")),
     };
     let service = lab.idempotency().build()?.sqs(handler);
     let service = service.retries(SqsRetries::new(client(&lab, &seen)));
@@ -116,7 +118,7 @@ async fn it_backs_off_while_the_store_refuses_everything() -> Result<(), TestErr
     let lab = start().await;
     lab.redrive_policy(QUEUE, DEAD, 5);
     lab.send_to(QUEUE, &numbers(40));
-    let (outage, started) = (120 * SECOND, lab.clock().now());
+    let (outage, started) = (Duration::from_mins(2), lab.clock().now());
     for operation in ["PutItem", "DeleteItem"] {
         let denied = Fault::code("AccessDeniedException");
         lab.wire().until(started + outage, operation, denied);

@@ -47,7 +47,7 @@ pub fn working(
 
 /// Returns the dead letters, after every message that was left in the queue has come back.
 pub async fn dead_letters(lab: &Sandbox, url: &str) -> Vec<String> {
-    lab.advance(300 * SECOND);
+    lab.advance(Duration::from_mins(5));
     drain(lab, service(lab), url).await.unwrap();
     left_in(lab, DEAD)
 }
@@ -114,7 +114,7 @@ async fn a_shutdown_processes_what_its_open_polls_receive() {
 #[tokio::test]
 async fn a_shutdown_waits_five_seconds_for_a_poll_that_hangs() {
     let (lab, logs) = (start().await, Logs::listen());
-    let hangs = Fault::SlowToArrive(3_600 * SECOND);
+    let hangs = Fault::SlowToArrive(Duration::from_hours(1));
     // The clock moves no further, so a worker that waited for longer would never end.
     let worker = service(&lab).worker(lab.sqs(), QUEUE);
     stop_during_polls(&lab, worker, hangs, || lab.advance(5 * SECOND)).await;
@@ -185,7 +185,8 @@ async fn no_later_round_overtakes_a_failed_message() -> Result<(), TestError> {
         2 => Err("not yet".into()),
         _ => Ok(3 * SECOND),
     });
-    let retries = SqsRetries::new(lab.sqs()).backoff(600 * SECOND, 600 * SECOND);
+    let retries =
+        SqsRetries::new(lab.sqs()).backoff(Duration::from_mins(10), Duration::from_mins(10));
     drain(&lab, service.retries(retries), FIFO).await?;
     let mut done = appended(&lab).await;
     done.sort_unstable();

@@ -100,7 +100,7 @@ async fn waiting_messages_are_hidden_again_only_if_a_round_needs_it() -> Result<
 #[tokio::test]
 async fn a_timeout_beyond_that_of_the_queue_costs_no_request() -> Result<(), TestError> {
     let lab = with_group([1]).await;
-    let worker = working(&lab, |_| Ok(60 * SECOND)).worker(lab.sqs(), FIFO);
+    let worker = working(&lab, |_| Ok(Duration::from_mins(1))).worker(lab.sqs(), FIFO);
     let worker = worker.timeout(100 * SECOND);
     worker.run_until(lab.drained(FIFO)).await?;
     assert_eq!(of_batches(&lab), ["ReceiveMessage", DELETE]);
@@ -111,7 +111,7 @@ async fn a_timeout_beyond_that_of_the_queue_costs_no_request() -> Result<(), Tes
 #[tokio::test]
 async fn a_batch_is_handed_back_before_sqs_refuses_to_hide_it_any_longer() -> Result<(), TestError>
 {
-    const HOUR: Duration = Duration::from_secs(3_600);
+    const HOUR: Duration = Duration::from_hours(1);
     // With the longer visibility timeout, the last extension has to be shorter than that.
     for hidden_for in [30 * SECOND, 5 * HOUR] {
         let (lab, logs) = (with_group(1..=10).await, Logs::listen());
@@ -140,7 +140,7 @@ async fn a_batch_is_handed_back_before_sqs_refuses_to_hide_it_any_longer() -> Re
 
 #[tokio::test]
 async fn the_last_round_and_its_deletion_end_within_the_time_to_stop() -> Result<(), TestError> {
-    for (deletion, left) in [(Duration::ZERO, 0), (3_600 * SECOND, 3)] {
+    for (deletion, left) in [(Duration::ZERO, 0), (Duration::from_hours(1), 3)] {
         let (lab, logs, hold) = (with_group(1..=3).await, Logs::listen(), Hold::default());
         let (clock, of_handler) = (lab.clock().clone(), hold.clone());
         let service = lab.idempotency().build()?;

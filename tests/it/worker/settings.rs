@@ -33,7 +33,7 @@ async fn a_poll_asks_for_ten_messages_at_most() -> Result<(), TestError> {
 
 #[tokio::test]
 async fn a_timeout_is_above_zero_and_at_most_eleven_hours() -> Result<(), TestError> {
-    let (lab, longest) = (start().await, 11 * 3_600 * SECOND);
+    let (lab, longest) = (start().await, Duration::from_hours(11));
     lab.send_to(QUEUE, &numbers(1));
     let run = async |timeout| {
         let worker = service(&lab).worker(lab.sqs(), QUEUE).timeout(timeout);

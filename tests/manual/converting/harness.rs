@@ -24,7 +24,7 @@ const LETTERS: &str = "https://sqs.eu-west-1.amazonaws.com/123456789012/letters"
 pub const NEXT: &str = "https://sqs.eu-west-1.amazonaws.com/123456789012/next.fifo";
 const USERS: u32 = 10;
 /// Long enough for any number of reruns, whose pauses move the clock that all batches share.
-pub const TIMEOUT: Duration = Duration::from_secs(900);
+pub const TIMEOUT: Duration = Duration::from_mins(15);
 /// The start of an id that a function makes up.
 pub const GENERATED: &str = "generated#";
 

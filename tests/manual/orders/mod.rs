@@ -232,7 +232,7 @@ fn orders_with(sandbox: &Sandbox, rules: Rules) -> Result<SqsService<Order>, Err
 struct WithWindow<const HOURS: u64>(Client);
 
 impl<const HOURS: u64> Provider for WithWindow<HOURS> {
-    const REPEAT_WITHIN: Duration = Duration::from_secs(HOURS * 60 * 60);
+    const REPEAT_WITHIN: Duration = Duration::from_hours(HOURS);
 
     async fn find(&self, reference: &str) -> Answer<Option<Charge>> {
         self.0.find(reference).await

@@ -58,7 +58,7 @@ async fn a_retry_stores_the_newest_address() -> Result<(), TestError> {
     sandbox.crash_before(Request::Commit);
     assert!(sandbox.deliver(&service, &first).await.has_crashed());
     move_to_oslo(&sandbox, &service).await;
-    sandbox.advance(Duration::from_secs(180));
+    sandbox.advance(Duration::from_mins(3));
     sandbox
         .deliver(&service, &first)
         .await

@@ -193,7 +193,7 @@ async fn crash<B: serde::de::DeserializeOwned + Send + 'static>(
 ) {
     sandbox.crash_before(Request::Commit);
     assert!(sandbox.deliver(function, [message]).await.has_crashed());
-    sandbox.advance(Duration::from_secs(180));
+    sandbox.advance(Duration::from_mins(3));
 }
 
 #[tokio::test]

@@ -36,7 +36,7 @@ pub use self::request::{Answer, Request};
 pub use self::store::MemoryStore;
 
 /// The time for which DynamoDB remembers a client token.
-const TOKEN_WINDOW: Duration = Duration::from_secs(10 * 60);
+const TOKEN_WINDOW: Duration = Duration::from_mins(10);
 
 /// The records, and the items of all other tables.
 #[derive(Debug, Default)]

@@ -64,7 +64,7 @@ fn clock(shared: &Shared) -> SimClock<Sending> {
 
 pub async fn relay(shared: Shared, outbox: Outbox, is_last: bool) {
     let clock = clock(&shared);
-    let context = sqs::context(clock.now() + Duration::from_secs(60));
+    let context = sqs::context(clock.now() + Duration::from_mins(1));
     let end = outbox
         .clock(clock)
         .relay()

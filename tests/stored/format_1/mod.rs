@@ -46,7 +46,7 @@ async fn what_a_released_version_began_is_left_alone_then_continued() -> Result<
         [Outcome::InProgress, Outcome::Completed, Outcome::InProgress];
     let outcomes = stories::begin(&lab, false).await?;
     assert_eq!(outcomes, [leased, released, without_steps].map(Some));
-    lab.advance(Duration::from_secs(60));
+    lab.advance(Duration::from_mins(1));
     let outcomes = stories::begin(&lab, false).await?;
     let [completed, duplicate] = [Outcome::Completed, Outcome::Duplicate];
     assert_eq!(outcomes, [completed, duplicate, completed].map(Some));

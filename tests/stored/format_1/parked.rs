@@ -36,7 +36,7 @@ async fn the_error_s_way_out_does_the_work_once() -> Result<(), TestError> {
     // The record has not expired, has expired, or was also deleted by DynamoDB.
     for (days, is_deleted) in [(0, false), (40, false), (40, true)] {
         let (lab, key) = parked().await?;
-        lab.advance(Duration::from_secs(days * 86_400));
+        lab.advance(Duration::from_hours(days * 24));
         if is_deleted {
             let id = format!("streams#{}", key.strip_suffix("#redrive").unwrap());
             let delete = lab.client().delete_item().table_name("idempotency");
@@ -56,7 +56,7 @@ async fn the_error_s_way_out_does_the_work_once() -> Result<(), TestError> {
 
         let unmarked = format!("{key}#unmarked");
         assert_eq!(reprocess(&unmarked).await?, Done::Completed(()));
-        lab.advance(Duration::from_secs(365 * 86_400));
+        lab.advance(Duration::from_hours(365 * 24));
         for key in [&unmarked, &key] {
             assert_eq!(reprocess(key).await?, Done::Duplicate(Some(())));
         }

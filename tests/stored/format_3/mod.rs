@@ -13,7 +13,7 @@ use lambda_idempotency_testing::{Sandbox, SqsMessage, TestError};
 use super::{allow_calls_again, restore, write_if_asked};
 use stories::{CALLS, Call, Charge, DELAY, MAIL, TRACEPARENT, TRACESTATE, X_RAY};
 
-const LONGER_THAN_A_LEASE: Duration = Duration::from_secs(60);
+const LONGER_THAN_A_LEASE: Duration = Duration::from_mins(1);
 
 /// Restores the table of each released version that has run the stories.
 pub async fn of_each_version() -> Result<Vec<Sandbox>, TestError> {

@@ -333,7 +333,7 @@ async fn a_parked_record_that_comes_again_does_nothing() -> Result<(), TestError
 #[tokio::test]
 async fn reprocessing_a_parked_record_does_not_repeat_its_runs() -> Result<(), TestError> {
     let lab = restored().await?;
-    lab.advance(Duration::from_secs(27 * 24 * 60 * 60));
+    lab.advance(Duration::from_hours(27 * 24));
     let item: Parked = lab.items("parked").await?.remove(0);
     assert!(reprocess(&lab, &item).await.is_err());
     allow_calls_again(&lab).await?;

@@ -21,7 +21,7 @@ pub const TABLES: [&str; 4] = ["idempotency", "parked", Sandbox::OUTBOX_TABLE, C
 /// The table with each [`Call`] that the released version has made.
 pub const CALLS: &str = "calls";
 pub const MAIL: &str = "https://sqs.eu-west-1.amazonaws.com/123456789012/mail";
-pub const DELAY: Duration = Duration::from_secs(600);
+pub const DELAY: Duration = Duration::from_mins(10);
 pub const TRACEPARENT: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0c1902b7-01";
 pub const TRACESTATE: &str = "shop=1";
 pub const X_RAY: &str =

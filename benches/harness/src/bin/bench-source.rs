@@ -160,7 +160,7 @@ async fn main() -> anyhow::Result<()> {
         "run" => {
             let order: Order = serde_json::from_value(first)?;
             for _ in 0..times {
-                let deadline = SystemTime::now() + Duration::from_secs(300);
+                let deadline = SystemTime::now() + Duration::from_mins(5);
                 let work = |_| async { order.deposit() };
                 idempotency.run("p-1", &order, deadline, work).await?;
             }

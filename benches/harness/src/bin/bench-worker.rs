@@ -20,7 +20,7 @@ use lambda_idempotency::{DynamoDbStore, Idempotency};
 const BATCH: usize = 10;
 
 /// A message that always fails would otherwise keep the process polling forever.
-const GIVE_UP: Duration = Duration::from_secs(300);
+const GIVE_UP: Duration = Duration::from_mins(5);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {

@@ -25,7 +25,7 @@ pub const TABLES: [&str; 6] = [
 ];
 /// The table in which each piece of work adds its amount to an account of its own.
 pub const ACCOUNTS: &str = "accounts";
-pub const HOUR: Duration = Duration::from_secs(60 * 60);
+pub const HOUR: Duration = Duration::from_hours(1);
 /// The time that a handler gets.
 const TIME: Duration = Duration::from_secs(30);
 
