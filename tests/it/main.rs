@@ -43,6 +43,15 @@ mod events;
 mod failed_conditions;
 mod fairness;
 mod fifo;
+#[cfg(all(
+    feature = "dynamodb-streams",
+    feature = "event",
+    feature = "http",
+    feature = "kafka",
+    feature = "kinesis",
+    feature = "powertools"
+))]
+mod fingerprint_schemes;
 mod fingerprints;
 mod fluent_builders;
 mod foreign_values;

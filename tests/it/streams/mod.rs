@@ -7,7 +7,7 @@ mod calls_in_doubt;
 mod dynamodb;
 mod guards;
 mod items;
-mod kafka;
+pub mod kafka;
 mod kinesis;
 mod order;
 mod parked_content;
