@@ -306,3 +306,30 @@ async fn a_message_of_an_http_handler_has_the_header_of_its_invocation() -> Test
     assert_eq!(lab.sent_to(SHIPPING)[0].trace_header(), Some(&*header));
     Ok(())
 }
+
+#[cfg(feature = "http")]
+#[tokio::test]
+async fn a_run_in_an_http_handler_passes_on_the_header_of_the_invocation() -> Tested {
+    use lambda_idempotency::http::{HttpRequest, Scope};
+
+    let lab = start().await;
+    let with_outbox = builder(&lab).build()?;
+    let handler = move |order: HttpRequest<u32>| {
+        let idempotency = with_outbox.clone();
+        async move {
+            let work = async |_| Ok(place(order.body));
+            idempotency.run("1", &(), order.deadline(), work).await?;
+            Ok(())
+        }
+    };
+    let service = lab.idempotency().build()?.http(handler);
+    let service = service.scope(Scope::anonymous());
+    let mut context = sqs::context(lab.now() + 30 * SECOND);
+    context.xray_trace_id = Some(INVOCATION.to_owned());
+    let request = http::Request::post("/")
+        .header("idempotency-key", "8e03978e-40d5-43e8-bc93-6894a57f9324")
+        .extension(context);
+    assert_eq!(service.process(request.body("1")?).await.status(), 204);
+    assert_eq!(lab.sent_to(SHIPPING)[0].trace_header(), Some(INVOCATION));
+    Ok(())
+}

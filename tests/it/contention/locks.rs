@@ -1,12 +1,13 @@
 //! The commits of one invocation on one item wait for each other.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use lambda_idempotency::{Claim, Message, Transaction, Update};
+use lambda_idempotency::{Claim, Clock as _, Message, Transaction, Update};
 use tokio::sync::Barrier;
 
-use super::{TEAM, Teams, handler, lab, numbers, requests};
-use crate::support::{Lab, Step};
+use super::{TEAM, Teams, handler, lab, lab_with, numbers, requests};
+use crate::support::{Lab, ManualClock, Step, drive};
 
 pub(super) fn deposit(table: &str, account: &str) -> Update {
     let account = Update::of(table).key("id", account);
@@ -79,6 +80,31 @@ async fn the_runs_inside_the_handlers_of_a_batch_wait_for_each_other() {
     assert_eq!(lab.wire.conflicts(), 0);
     assert_eq!(teams.read().await.0.version, 20);
     assert_eq!(teams.members().await, Vec::from_iter(0..10));
+}
+
+/// The clock moves only if everyone waits, as the `run` would for the lock of its own handler.
+#[tokio::test]
+async fn a_run_in_a_rerun_does_not_wait_for_the_lock_that_the_rerun_holds() {
+    let lab = lab_with(ManualClock::driven()).await;
+    let idempotency = lab.idempotency();
+    let reserve = handler(&Teams::of(&lab), move |teams, message: Message<u32>| {
+        let idempotency = idempotency.clone();
+        async move {
+            if teams.reads() == 0 {
+                return Ok(teams.join_and_lose(1).await);
+            }
+            let work = async |_| Ok(teams.join(2).await);
+            idempotency.run("k", &(), message.deadline(), work).await?;
+            Ok(teams.join(1).await)
+        }
+    });
+    let service = lab.idempotency().sqs(reserve);
+    let start = lab.clock.now();
+    let failures = drive(&lab, lab.failures(&service, numbers([1]))).await;
+    assert!(failures.is_empty());
+    assert!(lab.clock.now() < start + Duration::from_secs(1));
+    assert_eq!(lab.take_reports().pop().unwrap().reruns, 1);
+    assert_eq!(Teams::of(&lab).members().await, [1, 2]);
 }
 
 /// Each rerun writes the item on which the other has its turn.

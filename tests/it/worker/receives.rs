@@ -240,3 +240,31 @@ async fn a_handler_that_runs_out_of_time_is_told_the_setting_of_the_worker() -> 
     assert!(!error.contains("function"), "{error}");
     Ok(())
 }
+
+#[tokio::test]
+async fn a_run_that_runs_out_of_time_is_told_the_setting_of_the_worker() -> Result<(), TestError> {
+    let lab = with_group([1]).await;
+    let idempotency = lab.idempotency().build()?;
+    let clock = lab.clock().clone();
+    let (sender, errors) = std::sync::mpsc::channel();
+    let handler = move |_: Message<u32>| {
+        let idempotency = idempotency.clone();
+        let clock = clock.clone();
+        let sender = sender.clone();
+        async move {
+            let deadline = clock.now() + 10 * SECOND;
+            let work = async |_| {
+                clock.advance(9 * SECOND);
+                std::future::pending::<Result<(), HandlerError>>().await
+            };
+            let error = idempotency.run("k", &(), deadline, work).await.unwrap_err();
+            sender.send(error.to_string())?;
+            Ok(())
+        }
+    };
+    drain(&lab, lab.idempotency().build()?.sqs(handler), FIFO).await?;
+    let error = errors.try_recv().unwrap();
+    assert!(error.contains("raise the worker's `timeout`"), "{error}");
+    assert!(!error.contains("function"), "{error}");
+    Ok(())
+}
