@@ -5,16 +5,15 @@
 
 use std::sync::LazyLock;
 
-pub use crate::fixed_text::FixedText;
+pub use crate::error::{Doubt, HANDLER_FAILED, OwnerKind};
 #[cfg(feature = "sqs-visibility")]
 pub use crate::json::differences;
 pub use crate::message::steps::{MAX_RESULT_BYTES, StepTimes, hashed_step_name};
 pub use crate::protocol::answer::{
-    ClaimAnswer, CommitAnswer, Failure, GroupAnswer, RecordView, ReleaseAnswer, StepAnswer,
-    StoreError,
+    ClaimAnswer, CommitAnswer, Failure, GroupAnswer, RecordView, ReleaseAnswer, SetupFault,
+    StepAnswer, StoreError,
 };
 pub use crate::protocol::fingerprint::{Chosen, Fingerprint};
-pub use crate::protocol::owner::OwnerKind;
 pub use crate::protocol::record::{FencingToken, Lease, Moment, Record, Status, StepResults};
 pub use crate::protocol::refusal::Refusal;
 pub use crate::protocol::request::{
@@ -29,7 +28,6 @@ use crate::store::AttributeNames;
 pub use crate::store::interface::Store;
 pub use crate::transaction::convert::{from_item, to_item};
 pub use crate::transaction::expression;
-pub use crate::transaction::failed_condition::Doubt;
 use crate::transaction::item::Item;
 pub use crate::transaction::limits::check_write;
 

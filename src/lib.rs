@@ -101,7 +101,6 @@
 
 mod engine;
 mod error;
-mod fixed_text;
 mod idempotency;
 #[doc(hidden)]
 pub mod internal;

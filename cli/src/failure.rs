@@ -5,7 +5,7 @@ use std::error::Error;
 use std::fmt;
 
 use aws_sdk_lambda::error::{ProvideErrorMetadata, SdkError};
-use lambda_idempotency::internal::FixedText;
+use lambda_idempotency::internal::{SetupFault, StoreError};
 
 /// Why a subcommand, or one of its requests, has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +52,7 @@ enum Credentials {
 
 impl Credentials {
     /// Returns what an error code says about the credentials, if anything.
-    fn of_code(code: &str) -> Option<Self> {
+    fn from_code(code: &str) -> Option<Self> {
         match code {
             "ExpiredToken" | "ExpiredTokenException" | "RequestExpired" => Some(Self::Expired),
             "UnrecognizedClientException" | "InvalidClientTokenId" => Some(Self::Invalid),
@@ -73,18 +73,21 @@ impl Credentials {
     }
 }
 
-/// Converts the crate's error about a read. Its advice is written for a Lambda function, so it is
-/// reworded for the user of this command.
-pub(crate) fn of_read(error: impl fmt::Display) -> Failure {
-    let text = error
-        .to_string()
-        .replace(FixedText::TheFunctions.as_str(), "your own");
-    if text.contains(FixedText::WrongTableKey.as_str()) {
-        return Failure::new(
-            "the table does not have the string `id` as its only key: check --table".to_owned(),
-        );
-    }
-    Failure::new(text.replace(FixedText::AllActions.as_str(), "GetItem"))
+/// Converts the crate's error about a read. Its own advice is for a Lambda function, so a mistake in the
+/// setup gets advice for the user of this command.
+pub(crate) fn read_failed(error: impl Error + 'static) -> Failure {
+    let error: &(dyn Error + 'static) = &error;
+    let mut causes = std::iter::successors(Some(error), |&cause| cause.source());
+    let store_error = causes.find_map(|cause| cause.downcast_ref::<StoreError>());
+    Failure::new(
+        match store_error.and_then(|error| Some((error, error.fault()?))) {
+            Some((_, SetupFault::WrongKey)) => {
+                "the table does not have the string `id` as its only key: check --table".to_owned()
+            }
+            Some((store_error, _)) => store_error.describe("your own", "GetItem"),
+            None => error.to_string(),
+        },
+    )
 }
 
 /// Returns a function for `map_err` that says what could not be done, and the reason that AWS
@@ -95,7 +98,7 @@ where
 {
     move |error| {
         let code = error.as_service_error().and_then(E::code);
-        let credentials = code.and_then(Credentials::of_code);
+        let credentials = code.and_then(Credentials::from_code);
         let advice = credentials.map_or("", Credentials::advice);
         Failure {
             sentence: format!("can't {what}: {}{advice}", reason(&error)),

@@ -34,7 +34,14 @@ impl AttemptReport {
             Some(Progress::Claimed { until }) => *until,
             _ => error.held_until(),
         };
-        (error.verdict(retry) == Verdict::Wait).then_some(MetClaim { until })
+        match error.verdict(retry) {
+            Verdict::Wait => Some(MetClaim { until }),
+            Verdict::Block
+            | Verdict::FailAlone
+            | Verdict::Skip
+            | Verdict::Park
+            | Verdict::Replay => None,
+        }
     }
 }
 

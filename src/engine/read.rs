@@ -11,7 +11,7 @@ use super::attempt::errors;
 use super::deadlines::Deadlines;
 use super::group::store_panicked;
 use super::requests::{NO_ANSWER, RequestOutcome, RetryBudget};
-use crate::error::Error;
+use crate::error::{Error, RecordError};
 use crate::store::{Record, RecordView, StoreError};
 
 impl Engine {
@@ -35,7 +35,7 @@ impl Engine {
         match view {
             Ok(RecordView::Record(record)) => Ok(Some(record)),
             Ok(RecordView::Nothing) => Ok(None),
-            Ok(RecordView::Unreadable(problem)) => Err(errors::unreadable(&problem)),
+            Ok(RecordView::Unreadable(problem)) => Err(RecordError::Unreadable(problem).into()),
             Err(error) => Err(errors::store_failed(
                 "the record can't be read, and nothing was written",
                 error,

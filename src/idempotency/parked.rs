@@ -13,8 +13,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::Shared;
-use crate::engine::{Deadlines, holds_steps};
-use crate::error::{Error, ErrorKind, ObstacleKind};
+use crate::engine::Deadlines;
+use crate::error::{Error, ErrorKind, ForeignSteps, RecordError};
 use crate::json;
 use crate::message::Attempt;
 use crate::message::steps::{OpenRun, ParkedAge, StepContext};
@@ -112,19 +112,13 @@ impl Redrive {
     fn inherit(&self, parked: Record, step_context: &StepContext) -> Result<(), Error> {
         let mark = ParkedMark::read(parked.data.as_ref());
         if mark.as_ref().is_some_and(|mark| self.differs_from(mark)) {
-            return Err(Error::new(
-                ErrorKind::PayloadMismatch,
-                "the parked record may have called other services for another payload, so nothing \
-                 was written. Pass the `payload` of the parked item unchanged, or pass `&()` if \
-                 your correction does not change the arguments of those calls. More: \
-                 docs/outcomes.md#the-key-belongs-to-a-parked-stream-record",
-            ));
+            return Err(RecordError::ForeignSteps(ForeignSteps::ParkedPayload).into());
         }
         let Some(steps) = step_context.steps() else {
             return if parked.steps.is_empty() {
                 Ok(())
             } else {
-                Err(holds_steps())
+                Err(RecordError::HoldsSteps.into())
             };
         };
         steps.inherit(
@@ -138,20 +132,6 @@ impl Redrive {
 impl ParkedMark {
     pub(crate) fn read(result: Option<&String>) -> Option<Self> {
         json::from_str(result.filter(|text| text.contains("parked_payload"))?).ok()
-    }
-
-    /// Returns the error for a message whose key has this mark.
-    pub(super) fn error(&self) -> Error {
-        let what = if self.has_called_others {
-            "a stream record with this key was parked and may have called other services, so nothing \
-             was written. Reprocess the parked record, unless that was already done. If this payload \
-             needs different calls, undo the earlier calls, delete every item with that \
-             `redrive_key`, and use a new key"
-        } else {
-            "a stream record with this key was parked, so nothing was written. Unless it was already \
-             reprocessed, pass the correct payload to `run` with the `redrive_key` of that parked item"
-        };
-        Error::new(ErrorKind::PayloadMismatch, what).with_obstacle(ObstacleKind::ParkedKey)
     }
 }
 

@@ -118,9 +118,9 @@ impl HandlerError {
 impl<E: Into<Box<dyn StdError + Send + Sync>>> From<E> for HandlerError {
     fn from(cause: E) -> Self {
         let cause = cause.into();
-        let of_run = Error::first_in(cause.as_ref());
+        let run_error = Error::find_in(cause.as_ref());
         Self {
-            permanent: of_run.is_some_and(|error| error.kind() == ErrorKind::PermanentHandler),
+            permanent: run_error.is_some_and(|error| error.kind() == ErrorKind::PermanentHandler),
             cause,
             #[cfg(feature = "sqs-visibility")]
             retry_after: None,

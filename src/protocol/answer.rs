@@ -7,7 +7,7 @@ use std::error::Error as StdError;
 use std::fmt;
 
 use super::record::Record;
-use crate::transaction::failed_condition::Doubt;
+use crate::error::Doubt;
 
 /// The answer to a claim.
 #[derive(Debug)]
@@ -176,7 +176,49 @@ impl Failure {
 pub struct StoreError {
     failure: Failure,
     message: String,
+    fault: Option<SetupFault>,
+    /// Whether the store has rejected the idempotency record, and not a write of the handler.
+    concerns_record: bool,
+    request_id: Option<Box<str>>,
     source: Option<Box<dyn StdError + Send + Sync>>,
+}
+
+/// A mistake in the setup of a caller. A function and the command need different advice on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SetupFault {
+    /// The store's message names the action that is denied.
+    ActionDenied,
+    /// The caller may not use the KMS key of the table.
+    KmsKeyDenied,
+    /// The store's message does not say what is denied.
+    Denied,
+    /// The credentials have expired, or are unknown.
+    BadCredentials,
+    /// The request does not have the key of its table.
+    WrongKey,
+}
+
+impl SetupFault {
+    /// Returns the advice, which continues a sentence.
+    fn advice(self, whose: &str, actions: &str) -> String {
+        match self {
+            Self::ActionDenied => format!(
+                "; allow {whose} role this action, and check that no other policy denies it, such as a \
+                 VPC endpoint's policy"
+            ),
+            Self::KmsKeyDenied => format!(
+                "; allow {whose} role kms:Decrypt on the KMS key that encrypts the table, in its policy \
+                 and in the key's"
+            ),
+            Self::Denied => format!("; allow {whose} role dynamodb:{actions}"),
+            Self::BadCredentials => format!(
+                "; check where {whose} credentials come from: they have expired, or belong to another \
+                 account or Region"
+            ),
+            // The advice depends on the table, so the error's message has it.
+            Self::WrongKey => String::new(),
+        }
+    }
 }
 
 impl StoreError {
@@ -185,6 +227,9 @@ impl StoreError {
         Self {
             failure,
             message: message.into(),
+            fault: None,
+            concerns_record: false,
+            request_id: None,
             source: None,
         }
     }
@@ -201,6 +246,43 @@ impl StoreError {
         self
     }
 
+    pub(crate) fn with_fault(mut self, fault: Option<SetupFault>) -> Self {
+        self.fault = fault;
+        self
+    }
+
+    pub(crate) fn with_request_id(mut self, id: Option<&str>) -> Self {
+        self.request_id = id.map(Box::from);
+        self
+    }
+
+    pub(crate) fn about_record(mut self) -> Self {
+        self.concerns_record = true;
+        self
+    }
+
+    pub(crate) fn concerns_record(&self) -> bool {
+        self.concerns_record
+    }
+
+    /// Returns the mistake in the caller's setup that the store's answer shows.
+    pub fn fault(&self) -> Option<SetupFault> {
+        self.fault
+    }
+
+    /// Returns the error's text, with advice for this caller. `whose` says whose role or credentials
+    /// can be at fault, and `actions` lists the actions that the caller needs.
+    pub fn describe(&self, whose: &str, actions: &str) -> String {
+        let advice = self
+            .fault
+            .map_or_default(|fault| fault.advice(whose, actions));
+        let id = self
+            .request_id
+            .as_ref()
+            .map_or_default(|id| format!(" (request {id})"));
+        format!("{}{advice}{id}", self.message)
+    }
+
     /// Returns the class of the failure, which says whether the request may have been applied and
     /// whether a retry can help.
     pub fn failure(&self) -> Failure {
@@ -210,7 +292,9 @@ impl StoreError {
 
 impl fmt::Display for StoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
+        let actions =
+            "PutItem, UpdateItem, DeleteItem, GetItem and ConditionCheckItem on its tables";
+        f.write_str(&self.describe("the function's", actions))
     }
 }
 

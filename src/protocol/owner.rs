@@ -9,18 +9,10 @@ use std::sync::Arc;
 
 use super::hash::sha256_of;
 use super::record::{FencingToken, Record};
+use crate::error::OwnerKind;
 
 /// The character before each owner in a token.
 const SEPARATOR: char = ';';
-
-/// A kind of owner. A record can have one of each kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum OwnerKind {
-    /// The consumer, for a Powertools key, whose record id does not contain the consumer's name.
-    Consumer,
-    /// The HTTP client, for a `run` inside the handler of its request.
-    Client,
-}
 
 impl OwnerKind {
     const ALL: [Self; 2] = [Self::Consumer, Self::Client];

@@ -5,11 +5,11 @@
 
 use super::answer::RecordView;
 use super::fingerprint::Fingerprint;
-use super::owner::OwnerKind;
 use super::record::{FencingToken, Moment, Record, Status};
 use super::request::{
     ClaimRequest, ClaimedSteps, Completion, CompletionCondition, ReleaseRequest, StepRequest,
 };
+use crate::error::OwnerKind;
 
 /// The meaning of a record that refused a request, for the attempt that sent it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -3,7 +3,7 @@
 //! A source only declares how its sender retries. No match here has a default for that, so a new
 //! obstacle or a new kind of sender has to be answered for each of the others.
 
-use crate::error::{Error, Obstacle, ObstacleKind, Progress};
+use crate::error::{Error, Obstacle, ObstacleKind};
 
 /// How the sender of a message retries it after a failure.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -45,58 +45,45 @@ pub(crate) enum Verdict {
 }
 
 /// Returns what happens to a message that has met `obstacle`.
-pub(crate) fn verdict(obstacle: &Obstacle, retry: Retry) -> Verdict {
-    use ObstacleKind::{Claim, FinalGuard, OtherPayload, ParkedKey, UnorderedVersions};
+fn verdict(obstacle: Obstacle, retry: Retry) -> Verdict {
+    use ObstacleKind::{
+        Claim, FinalGuard, ForeignSteps, OtherClaim, OtherCompleted, OtherSteps, ParkedKey,
+        UnorderedVersions,
+    };
     use Retry::{Caller, Invocation, PipeFromStream, Queue, Shard, ShardWithParking};
     use Verdict::{Block, FailAlone, Park, Replay, Skip, Wait};
 
-    match (&obstacle.kind, obstacle.is_of_run) {
+    match (obstacle.kind, obstacle.is_in_run) {
         (FinalGuard, _) => match retry {
             Queue | Invocation | Caller => FailAlone,
             PipeFromStream | Shard => Skip,
             ShardWithParking => Park,
         },
-        // A person may still save such a message, so it is never dropped. Parking keeps it, too.
-        (UnorderedVersions, _)
-        | (
-            OtherPayload {
-                progress: Progress::Completed { .. },
-                ..
-            },
-            true,
-        ) => match retry {
+        // A person may still save such a message, so it is never dropped. Parking keeps it, too. After
+        // another payload's steps, the work is not done, and its saved results are not ours (S3).
+        (UnorderedVersions, _) | (OtherCompleted { .. }, true) | (OtherSteps, false) => match retry
+        {
             Queue | Invocation | PipeFromStream | Shard | Caller => Block,
             ShardWithParking => Park,
         },
-        (Claim | OtherPayload { .. } | ParkedKey, true) => Block,
-        (Claim, false) => match retry {
+        (ForeignSteps, _) | (Claim | OtherClaim | OtherSteps | ParkedKey, true) => Block,
+        // P3.3. If the attempt that holds the claim fails, this payload is the one to run.
+        (Claim | OtherClaim, false) => match retry {
             Queue | Caller => Block,
             Invocation | PipeFromStream | Shard | ShardWithParking => Wait,
         },
         (
-            OtherPayload {
-                progress,
+            OtherCompleted {
+                outlasts_queue,
                 is_by_default,
             },
             false,
-        ) => match progress {
-            // P3.3. If the attempt that holds the claim fails, this payload is the one to run.
-            Progress::Claimed { .. } => match retry {
-                Queue | Caller => Block,
-                Invocation | PipeFromStream | Shard | ShardWithParking => Wait,
-            },
-            // S3. The work is not done, and its saved results belong to the other payload.
-            Progress::HasSteps => match retry {
-                Queue | Invocation | PipeFromStream | Shard | Caller => Block,
-                ShardWithParking => Park,
-            },
-            Progress::Completed { outlasts_queue, .. } => match retry {
-                Queue if *outlasts_queue => FailAlone,
-                // A mismatch of fields that the user has chosen keeps failing.
-                PipeFromStream | Shard if *is_by_default => Skip,
-                Queue | Invocation | PipeFromStream | Shard | Caller => Block,
-                ShardWithParking => Park,
-            },
+        ) => match retry {
+            Queue if outlasts_queue => FailAlone,
+            // A mismatch of fields that the user has chosen keeps failing.
+            PipeFromStream | Shard if is_by_default => Skip,
+            Queue | Invocation | PipeFromStream | Shard | Caller => Block,
+            ShardWithParking => Park,
         },
         // P2. A stream has parked the key itself. Any other source would lose its message.
         (ParkedKey, false) => match retry {
@@ -109,7 +96,7 @@ pub(crate) fn verdict(obstacle: &Obstacle, retry: Retry) -> Verdict {
 impl Error {
     /// Returns what happens to a message that has failed with this error.
     pub(crate) fn verdict(&self, retry: Retry) -> Verdict {
-        let obstacle = self.obstacle.as_deref();
-        obstacle.map_or(Verdict::Block, |obstacle| verdict(obstacle, retry))
+        self.obstacle()
+            .map_or(Verdict::Block, |obstacle| verdict(obstacle, retry))
     }
 }

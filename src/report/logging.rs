@@ -169,15 +169,15 @@ fn log_line(span: &Span, report: &Report, error: Option<&str>, log_keys: bool) {
     }
     match (report.outcome, report.error.as_ref()) {
         // S11. No retry helps until a person has asked the provider.
-        (Outcome::Failed, Some(error)) if error.steps.has_overdue_step => line!(Level::ERROR),
+        (Outcome::Failed, Some(error)) if error.steps().has_overdue_step => line!(Level::ERROR),
         // The caller of a `run` is expected to call it again after a lost race.
-        (Outcome::Failed, Some(error)) if error.is_lost_race && report.source.is_none() => {
+        (Outcome::Failed, Some(error)) if error.is_lost_race() && report.source.is_none() => {
             line!(Level::INFO);
         }
         // A temporary error of the handler or a lost race is retried, so it is only a warning.
         // `ERROR` is for failures that need a person.
         (Outcome::Failed, Some(error))
-            if error.kind() == ErrorKind::Handler || error.is_lost_race =>
+            if error.kind() == ErrorKind::Handler || error.is_lost_race() =>
         {
             line!(Level::WARN);
         }

@@ -6,7 +6,7 @@
 
 use aws_sdk_sqs::types::{Message, MessageAttributeValue, MessageSystemAttributeName};
 use lambda_idempotency::Delivery;
-use lambda_idempotency::internal::FixedText;
+use lambda_idempotency::internal::HANDLER_FAILED;
 
 use super::{entries, event};
 
@@ -126,7 +126,6 @@ fn former_id(message: &Message) -> Option<&str> {
 /// Returns whether `SqsRetries` has set the message's `FailureReason`. A dead letter of stored
 /// format 1 has no identity, so only the text of its reason can tell.
 fn has_our_reason(message: &Message) -> bool {
-    attribute(message, "FailureReason").is_some_and(|why| {
-        identity_matches_body(message) || why.starts_with(FixedText::HandlerFailed.as_str())
-    })
+    attribute(message, "FailureReason")
+        .is_some_and(|why| identity_matches_body(message) || why.starts_with(HANDLER_FAILED))
 }

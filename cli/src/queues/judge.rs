@@ -29,7 +29,7 @@ use super::traces::state_under;
 use super::{event, identity};
 use crate::args::{Function, OriginalId, Wrapping};
 use crate::clients::{retry_read, store};
-use crate::failure::{Failure, of_read};
+use crate::failure::{Failure, read_failed};
 use crate::keys::{self, KeyPlace};
 use crate::record_id::RecordId;
 use crate::records::{State, has_work, noted_runs, read_any};
@@ -534,7 +534,7 @@ impl Judge {
                     service.preview(batch.clone()).await
                 }
             });
-            previews.await.map_err(of_read)
+            previews.await.map_err(read_failed)
         });
         let previews = try_join_all(previews).await?.into_iter().flatten();
         Ok(previews

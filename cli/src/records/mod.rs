@@ -46,7 +46,7 @@ use lambda_idempotency::internal::{Moment, Record, RecordView, Status, Store as 
 
 use crate::args::Records;
 use crate::clients::{retry_read, store};
-use crate::failure::{Failure, cannot, of_read};
+use crate::failure::{Failure, cannot, read_failed};
 use crate::record_id::RecordId;
 
 /// The attributes of a record that `list` and `forget` use. Tables with other names can't be read.
@@ -194,7 +194,7 @@ async fn read(store: &DynamoDbStore, id: &RecordId) -> Result<Option<Record>, Fa
         ))),
         Err(error) => Err(Failure::new(format!(
             "can't read the record {id}: {}",
-            of_read(error)
+            read_failed(error)
         ))),
     }
 }
@@ -202,7 +202,7 @@ async fn read(store: &DynamoDbStore, id: &RecordId) -> Result<Option<Record>, Fa
 /// Reads an item, and does not fail if it is not a record of this crate.
 pub(crate) async fn read_any(store: &DynamoDbStore, id: &RecordId) -> Result<RecordView, Failure> {
     let found = read_with_retries(store, id).await;
-    found.map_err(|error| Failure::new(format!("can't read a record: {}", of_read(error))))
+    found.map_err(|error| Failure::new(format!("can't read a record: {}", read_failed(error))))
 }
 
 /// Returns whether an item can be a record. An item of the user's own can have an id, a status and

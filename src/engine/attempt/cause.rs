@@ -7,13 +7,10 @@
 
 use std::mem::take;
 
-use super::errors::{
-    holds_steps, in_progress, lease_lost, no_time_to_commit, other_owner, payload_mismatch,
-    store_failed,
-};
+use super::errors::{no_time_to_commit, store_failed};
 use crate::engine::StoreHealth;
 use crate::engine::requests::NO_ANSWER;
-use crate::error::{Error, ErrorKind, ObstacleKind, Progress};
+use crate::error::{Error, ErrorKind, Progress, RecordError};
 use crate::protocol::fingerprint::Fingerprint;
 use crate::protocol::machine::Why;
 use crate::protocol::record::Lease;
@@ -138,17 +135,22 @@ impl Cause {
         own: Option<&Fingerprint>,
     ) -> Error {
         let error = match why {
-            Why::InProgress => in_progress(last.lease),
-            Why::OtherOwner(kind) => other_owner(kind),
-            Why::PayloadMismatch => mismatch_with(last, own),
-            Why::LeaseLost => lease_lost("another attempt took the key over"),
-            Why::HoldsSteps => holds_steps(),
-            Why::RecordGone => lease_lost("the record no longer exists"),
+            Why::InProgress => RecordError::Held {
+                until: last.lease.and_then(Lease::end),
+            },
+            Why::OtherOwner(kind) => RecordError::OtherOwner(kind),
+            Why::PayloadMismatch => RecordError::OtherPayload {
+                progress: last.progress(),
+                compared: Fingerprint::comparison(own),
+            },
+            Why::LeaseLost => RecordError::TakenOver,
+            Why::HoldsSteps => RecordError::HoldsSteps,
+            Why::RecordGone => RecordError::Deleted,
             Why::OutcomeUnread => return outcome_unread(self),
             Why::Cause | Why::Unreadable | Why::RefusalUnread => return caused_by(self),
         };
         self.discard();
-        error
+        error.into()
     }
 
     /// Drops a cause that is not reported. It may hold the handler's own error, whose destructor
@@ -158,23 +160,20 @@ impl Cause {
     }
 }
 
-/// Returns the error for a record whose fingerprint contradicts `own`.
-fn mismatch_with(record: &LastRecord, own: Option<&Fingerprint>) -> Error {
-    let progress = if record.is_completed {
-        Progress::Completed {
-            result: record.data.clone(),
-            outlasts_queue: record.outlasts_queue,
+impl LastRecord {
+    fn progress(&self) -> Progress {
+        if self.is_completed {
+            Progress::Completed {
+                result: self.data.clone(),
+                outlasts_queue: self.outlasts_queue,
+            }
+        } else if self.has_results {
+            Progress::HasSteps
+        } else {
+            let until = self.lease.and_then(Lease::end);
+            Progress::Claimed { until }
         }
-    } else if record.has_results {
-        Progress::HasSteps
-    } else {
-        let until = record.lease.and_then(Lease::end);
-        Progress::Claimed { until }
-    };
-    payload_mismatch(own, record.has_results).with_obstacle(ObstacleKind::OtherPayload {
-        progress,
-        is_by_default: own.is_some_and(|own| own.hashes_of_default().is_some()),
-    })
+    }
 }
 
 /// Turns the failure that the driver has kept into the attempt's error. If no failure was kept, the
@@ -186,7 +185,7 @@ fn caused_by(cause: Cause) -> Error {
         Cause::OutcomeUnread(errors) => errors.0,
         // The claim kept conflicting with another transaction on the same record.
         Cause::Request(Request::Claim, error) if error.failure() == Failure::Conflict => {
-            in_progress(None)
+            RecordError::Held { until: None }.into()
         }
         Cause::Request(Request::Claim, error) => store_failed(
             "the key could not be claimed, and the work was not started",
@@ -216,8 +215,5 @@ fn outcome_unread(cause: Cause) -> Error {
     let what = format!(
         "the record could not be read ({read}), so the work may have been done before this failure"
     );
-    let error = Error::new(ErrorKind::Store, what);
-    #[cfg(feature = "sqs-visibility")]
-    let error = error.with_retry_after(failure.retry_after());
-    error.with_source(failure)
+    Error::new(ErrorKind::Store, what).with_source(failure)
 }

@@ -11,11 +11,11 @@ use super::{Driver, doubts, errors};
 use crate::engine::group::CommitPermit;
 use crate::engine::requests::RequestOutcome;
 use crate::engine::{HeldLocks, LostRace, StoreHealth};
+use crate::error::Doubt;
 use crate::message::steps::RecordedSteps;
 use crate::protocol::machine::{CommitReply, FailedCondition, Mode, Next, WriteSet};
 use crate::store::{CommitAnswer, CommitRequest, Completion, Failure};
 use crate::transaction::Write;
-use crate::transaction::failed_condition::Doubt;
 
 impl Driver<'_> {
     /// Sends the writes and the completion of the record as one transaction, alone or in a combined

@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use super::{Driver, errors, handler_errors};
 use crate::engine::deadlines::elapsed;
 use crate::engine::{AttemptReport, StoreHealth, Success};
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, StepOutcome};
 use crate::protocol::machine::{End, Next};
 use crate::protocol::record::Moment;
 
@@ -39,9 +39,13 @@ impl Driver<'_> {
             End::Failed { why, is_known } => {
                 let error =
                     cause.into_error(why, &last, self.record.fingerprints.to_store.as_ref());
-                let mut error = handler_errors::with_summary(error, &self.steps.context);
-                error.steps.has_met_results = last.has_results;
-                error.steps.has_overdue_step = self.steps.context.overdue_step().is_some();
+                let steps = StepOutcome {
+                    has_met_results: last.has_results,
+                    has_overdue_step: self.steps.context.overdue_step().is_some(),
+                    ..error.steps()
+                };
+                let error =
+                    handler_errors::with_summary(error, &self.steps.context).with_steps(steps);
                 return Err(if is_known || error.kind() == ErrorKind::Unknown {
                     error
                 } else {

@@ -7,10 +7,9 @@ use std::any::Any;
 use std::time::Duration;
 
 use crate::engine::requests::NO_ANSWER;
-use crate::error::{Error, ErrorKind, Obstacle, StepFlags, without_value};
-use crate::fixed_text::FixedText::HandlerFailed;
+use crate::error::{Cause, Error, ErrorKind, HandlerFailure, StepOutcome, without_value};
 use crate::message::HandlerError;
-use crate::message::steps::{PendingStep, RunFailure, StepBlocked, StepContext, StepName};
+use crate::message::steps::{PendingStep, StepBlocked, StepContext, StepName};
 use crate::runtime::threads::BLOCKED;
 use crate::runtime::{host, panic};
 use crate::store::StoreError;
@@ -37,9 +36,10 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
 pub(crate) fn step_refused(why: &StepBlocked) -> Error {
     let what =
         format!("nothing was committed, because the handler went on after this error: {why}");
-    let mut error = Error::new(ErrorKind::Step, what);
-    error.steps.has_lost_result = why.is_final;
-    error
+    Error::new(ErrorKind::Step, what).with_steps(StepOutcome {
+        refused: Some(why.duration()),
+        ..StepOutcome::default()
+    })
 }
 
 pub(crate) fn step_not_recorded(pending_step: &PendingStep, error: Option<StoreError>) -> Error {
@@ -87,77 +87,29 @@ pub(crate) fn handler_out_of_time(
     error
 }
 
-/// Wraps the error that a handler has returned. `open` lists the steps that have no result. A
-/// permanent error is treated as temporary while there is such a step, or if the crate has refused
-/// a step, because a call may have taken effect (S5).
+/// Wraps the error that a handler has returned. `open` lists the steps that have no result.
 pub(crate) fn handler_failed(
     error: HandlerError,
     open: &[StepName],
     step_context: &StepContext,
 ) -> Error {
-    let kind = if !error.is_permanent() {
-        ErrorKind::Handler
-    } else if open.is_empty() && step_context.allows_final_error() {
-        ErrorKind::PermanentHandler
-    } else {
-        ErrorKind::Step
+    let failure = HandlerFailure {
+        is_permanent: error.is_permanent(),
+        unsettled: step_context.unsettled(open),
     };
-    let what = if open.iter().any(|step| !step.is_of_earlier_attempt()) {
-        format!(
-            "{HandlerFailed} without the result of {} (even a permanent error is retried in \
-             this case: await each step, with `join!` instead of `try_join!`, and put a timeout \
-             inside the step)",
-            StepName::list(open)
-        )
-    } else if error.is_permanent() && !open.is_empty() {
-        format!(
-            "the handler's permanent error is treated as temporary, because {}",
-            StepBlocked::skipped(open)
-        )
-    } else if error.is_permanent() && step_context.has_undecided_call() {
-        "the handler's permanent error is treated as temporary, because a step has failed with a temporary error, \
-         such as a timeout"
-            .to_owned()
-    } else {
-        HandlerFailed.to_string()
-    };
-    let mut failed = Error::new(kind, what);
-    failed.steps = StepFlags {
-        has_open_step: !open.is_empty() || step_context.has_call_in_doubt(),
-        has_unfinished_run: step_context.run_failure() == Some(RunFailure::Temporary),
-        has_skipped_step: open.iter().any(StepName::is_of_earlier_attempt),
-        has_done_step: step_context.has_done_step(),
-        has_refused_step: step_context.has_refused_step(),
-        has_lost_result: step_context
-            .refusal()
-            .is_some_and(|refusal| refusal.is_final),
-        ..StepFlags::default()
-    };
+    let mut failed = Error::from(Cause::Handler(failure)).with_steps(step_context.outcome(open));
     #[cfg(feature = "sqs-visibility")]
-    let mut failed = failed.with_retry_after(error.delay());
-    let cause = error.into_cause();
-    // G5. A final guard can drop the message, so it also has to wait for every unfinished `run`.
-    let may_decide = |obstacle: &Obstacle| {
-        if obstacle.is_final_guard() {
-            open.is_empty() && step_context.allows_final_error()
-        } else {
-            !failed.steps.has_call_in_doubt()
-        }
-    };
-    failed.obstacle = Error::first_in(cause.as_ref())
-        .and_then(|of_run| of_run.obstacle.clone())
-        .filter(|obstacle| may_decide(obstacle));
-    if let Some(obstacle) = &mut failed.obstacle {
-        obstacle.is_of_run = true;
+    {
+        failed = failed.with_retry_after(error.delay());
     }
+    let cause = error.into_cause();
     // The handler may have replaced the step's error with one of its own. After the permanent error
     // of a `run`, the refusal's advice to retry that `run` would be wrong.
-    if let Some(refusal) = step_context.refusal().map(|refusal| refusal.to_string()) {
-        let is_passed_on =
-            cause.is::<StepBlocked>() || panic::text_contained(&cause).contains(&refusal);
-        if !is_passed_on && !step_context.is_blocked_only_by_permanent_runs() {
-            failed = failed.with_note(&refusal);
-        }
+    if let Some(refusal) = step_context.refusal()
+        && !cause.is::<StepBlocked>()
+        && !step_context.is_blocked_only_by_permanent_runs()
+    {
+        failed = failed.with_note_unless_quoted(refusal.to_string());
     }
     failed.with_source(cause)
 }

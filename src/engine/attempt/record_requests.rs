@@ -6,10 +6,11 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use super::Driver;
 use super::cause::{LastRecord, Request};
-use super::{Driver, errors};
 use crate::engine::StoreHealth;
 use crate::engine::requests::RequestOutcome;
+use crate::error::RecordError;
 use crate::protocol::machine::{
     ClaimReply, Mode, Next, ObservedRecord, Phase, ReadFor, ReleaseReply,
 };
@@ -335,7 +336,9 @@ impl Driver<'_> {
                     self.machine.phase(),
                     Phase::Releasing | Phase::Reading(ReadFor::Outcome | ReadFor::RefusedRelease)
                 ) {
-                    self.findings.cause.keep(errors::unreadable(&problem));
+                    self.findings
+                        .cause
+                        .keep(RecordError::Unreadable(problem).into());
                 }
                 ObservedRecord::Unreadable
             }

@@ -10,7 +10,7 @@ use super::entries::names_of_results;
 use super::nested_run::FailedRuns;
 use super::states::StepStates;
 use super::unchosen_key::UnchosenKey;
-use super::{ParkedAge, RecordedSteps, RunFailure, StepBlocked, StepName};
+use super::{ParkedAge, RecordedSteps, StepBlocked, StepName};
 use crate::message::HandlerError;
 use crate::runtime::mutex::locked;
 
@@ -197,30 +197,6 @@ impl StepContext {
             ),
             is_final: false,
         })
-    }
-
-    /// Returns whether a permanent error of the handler may count as permanent (S5.1, S8.3). It may
-    /// not if the crate has refused a step for a temporary reason, or if a failed call may have
-    /// taken effect. The handler may have mistaken either error for the provider's answer.
-    pub(crate) fn allows_final_error(&self) -> bool {
-        !self.has_undecided_call()
-            && (self.is_blocked_only_by_permanent_runs()
-                || self.refusal().is_none_or(|refusal| refusal.is_final))
-    }
-
-    /// Returns whether nothing forbids the commit but `run`s that have ended with a permanent error.
-    pub(crate) fn is_blocked_only_by_permanent_runs(&self) -> bool {
-        self.run_failure() == Some(RunFailure::Permanent) && self.refused.get().is_none()
-    }
-
-    /// Returns whether the handler may have got an error of the crate in place of a provider's
-    /// answer. It has not if the closure of a `run` has only returned an error of its own.
-    pub(crate) fn has_refused_step(&self) -> bool {
-        self.refused.get().is_some()
-            || matches!(
-                self.run_failure(),
-                Some(RunFailure::ResultLost | RunFailure::Interrupted)
-            )
     }
 
     /// Returns whether this step's call had returned when the handler ended, and its result was

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use futures_util::FutureExt as _;
 
 use super::{ParkedAge, StepBlocked, StepContext, StepName, labels};
-use crate::error::{Error, ErrorKind, Obstacle};
+use crate::error::{Error, ErrorKind, ObstacleKind};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::retention::Retention;
 use crate::runtime::mutex::locked;
@@ -376,21 +376,24 @@ impl<'a> OpenRun<'a> {
         // record and the earlier attempts can then tell whether a step was made.
         let has_step = match inner {
             Some(inner) => inner.has_result() || inner.has_begun_step(),
-            None if is_cut_short => error.steps.has_met_results || self.follows_another(),
+            None if is_cut_short => error.steps().has_met_results || self.follows_another(),
             // The record's steps belong to another payload. That stops only a handler with steps,
             // whose next step could be a second charge.
             None => {
                 let has_steps = |handler: &Arc<StepContext>| handler.step_states().is_some();
-                error.steps.has_met_results && self.handlers().any(has_steps)
+                error.steps().has_met_results && self.handlers().any(has_steps)
             }
         };
         if has_step || self.failure > Some(RunFailure::MaybeApplied) {
-            let has_met =
-                |is_it: fn(&Obstacle) -> bool| error.obstacle.as_deref().is_some_and(is_it);
-            let is_temporary = (kind == ErrorKind::Handler && !error.steps.has_call_in_doubt())
-                || has_met(Obstacle::is_unordered_versions);
+            let has_met = |kind| {
+                error
+                    .obstacle()
+                    .is_some_and(|obstacle| obstacle.kind == kind)
+            };
+            let is_temporary = (kind == ErrorKind::Handler && !error.steps().has_call_in_doubt())
+                || has_met(ObstacleKind::UnorderedVersions);
             return Some(
-                if kind == ErrorKind::PermanentHandler || has_met(Obstacle::is_final_guard) {
+                if kind == ErrorKind::PermanentHandler || has_met(ObstacleKind::FinalGuard) {
                     RunFailure::Permanent
                 } else if is_temporary {
                     RunFailure::Temporary
@@ -400,7 +403,7 @@ impl<'a> OpenRun<'a> {
             );
         }
         let is_unsure = is_cut_short
-            || error.steps.has_met_results
+            || error.steps().has_met_results
             || inner.is_some_and(|inner| inner.run_failure().is_some());
         self.failure
             .max(is_unsure.then_some(RunFailure::MaybeApplied))

@@ -5,6 +5,7 @@
 use std::fmt;
 
 use super::StepName;
+use crate::error::Refused;
 
 /// The error of a step that the crate has refused, as opposed to the error of its call.
 #[derive(Clone, Debug)]
@@ -20,6 +21,14 @@ impl StepBlocked {
         Self {
             why,
             is_final: false,
+        }
+    }
+
+    pub(crate) fn duration(&self) -> Refused {
+        if self.is_final {
+            Refused::ResultLost
+        } else {
+            Refused::ForNow
         }
     }
 

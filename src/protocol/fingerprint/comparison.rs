@@ -6,7 +6,7 @@
 //! and one of what was read, and it is enough that either matches.
 
 use super::{Fingerprint, FingerprintOf, Scheme};
-use crate::error::{Error, ErrorKind};
+use crate::error::{Compared, Error, ErrorKind};
 use crate::json::{self, Pointer};
 use crate::protocol::hash::sha256_hex;
 
@@ -138,6 +138,14 @@ impl Fingerprint {
         let is_default = scheme.split(':').nth(1) == Some(READ) && hashes.len() == 2 * DIGITS;
         let (of_bytes, of_read) = hashes.split_at_checked(DIGITS)?;
         is_default.then_some([of_bytes, of_read])
+    }
+
+    /// Returns which comparison has found a mismatch for an attempt with the fingerprint `own`.
+    pub(crate) fn comparison(own: Option<&Self>) -> Compared {
+        match own.and_then(Self::hashes_of_default) {
+            Some(_) => Compared::ByDefault,
+            None => Compared::ByChoice,
+        }
     }
 
     pub(super) fn covers_detail_type(&self) -> bool {

@@ -41,11 +41,6 @@ pub(crate) const OF_SECOND_ID: &str = "event-id";
 /// Marks the default fingerprint of a pipe's record, which leaves out what an enrichment has added.
 pub(crate) const OF_PIPE: &str = "pipe";
 
-/// What each text says after it has offered `fingerprint_at` for a mismatch. That method has another
-/// scheme, so a correction under an old key would be dropped as a duplicate.
-pub(crate) const ENDS_COMPARISON: &str =
-    "after which the keys that are already used are no longer compared";
-
 /// The identity of a payload: how the fingerprint is made, a colon, and a SHA-256 over canonical
 /// JSON in hexadecimal, such as `1:at:/amount:6b86b273…`.
 ///

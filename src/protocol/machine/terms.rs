@@ -1,8 +1,8 @@
 //! The inputs and outputs of an attempt's state machine: what it waits for, the actions that it
 //! asks the engine to perform, and the answers that it takes.
 
+use crate::error::OwnerKind;
 use crate::protocol::answer::Failure;
-use crate::protocol::owner::OwnerKind;
 use crate::protocol::refusal::Refusal;
 
 /// When an attempt claims its key.

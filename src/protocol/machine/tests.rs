@@ -1,8 +1,8 @@
 //! Each row of each table of docs/design.md, "The protocol of one key", in the order of the tables.
 
 use super::*;
+use crate::error::OwnerKind::{Client, Consumer};
 use crate::protocol::answer::Failure::{self, *};
-use crate::protocol::owner::OwnerKind::{Client, Consumer};
 use crate::protocol::refusal::Refusal::{self, *};
 
 const DESIGN: &str = include_str!("../../../docs/design.md");

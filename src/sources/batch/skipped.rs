@@ -35,8 +35,16 @@ impl Circumstances<'_> {
         position: Option<&str>,
         content: impl FnOnce() -> SkippedContent,
     ) -> Report {
+        let is_to_skip = |error: &Error| match error.verdict(self.retry) {
+            Verdict::Skip => true,
+            Verdict::Block
+            | Verdict::FailAlone
+            | Verdict::Wait
+            | Verdict::Park
+            | Verdict::Replay => false,
+        };
         let cause = match ended.result {
-            Err(error) if error.verdict(self.retry) == Verdict::Skip => error,
+            Err(error) if is_to_skip(&error) => error,
             _ => return self.report(ended),
         };
         let position = position.map_or_default(|position| format!(" at {position:?}"));

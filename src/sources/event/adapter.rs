@@ -12,12 +12,12 @@ use futures_util::future::Either;
 use super::sender::{PipeSource, Sender};
 use super::{Event, EventKey};
 use crate::engine::{self, AttemptReport, WorkError};
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, ForeignSteps, RecordError};
 use crate::key::KeySource;
 use crate::message::steps::KeyAdvice;
 use crate::message::{Attempt, Delivery, Message, Source as _, SourceKind};
 use crate::protocol::fingerprint::{
-    Comparison, ENDS_COMPARISON, Fingerprint, FingerprintOf, OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme,
+    Comparison, Fingerprint, FingerprintOf, OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme,
 };
 use crate::protocol::hash::sha256_of;
 use crate::protocol::verdict::Retry;
@@ -219,15 +219,7 @@ impl<B: Send + 'static> EventAdapter<B> {
             && let Some(kind) = event.detail_type()
             && !steps.bind("detail-type", &sha256_of(&kind))
         {
-            return Err(Error::new(
-                ErrorKind::PayloadMismatch,
-                format!(
-                    "an event with a different `detail-type` has already run steps under this key, so \
-                 the handler did not run. If the two events are different operations, give each \
-                 its own key, or this one becomes a duplicate once the first is completed. If they \
-                 are the same operation, name the fields to compare with `fingerprint_at`, {ENDS_COMPARISON}"
-                ),
-            ));
+            return Err(RecordError::ForeignSteps(ForeignSteps::DetailType).into());
         }
         Ok(())
     }

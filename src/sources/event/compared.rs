@@ -7,11 +7,11 @@
 use super::payload::{OF_ALL, OF_CHANGE};
 use super::sender::PipeSource;
 use super::source::Event;
-use crate::error::{Error, Obstacle, ObstacleKind, Progress};
+use crate::error::{Cause, Compared, ENDS_COMPARISON, Error, Progress, RecordError};
 use crate::json::{self, Pointer, Raw};
 use crate::key::envelope::Envelope;
 use crate::message::Delivery;
-use crate::protocol::fingerprint::{ENDS_COMPARISON, Fingerprint, OF_PIPE, ReadPayload};
+use crate::protocol::fingerprint::{Fingerprint, OF_PIPE, ReadPayload};
 use crate::sources::aws_events::{AwsEvent, count_even_if_skipped, is_s3_record};
 use crate::sources::fingerprint::{Carrier, default_fingerprint};
 
@@ -60,14 +60,10 @@ impl Event {
     /// than the body. The error's advice to call `fingerprint_except` would not be enough there.
     /// Next to begun steps, no option helps, so that error stays as it is.
     pub(super) fn explain_mismatch(&self, error: Error) -> Error {
-        let Some(Obstacle {
-            kind:
-                ObstacleKind::OtherPayload {
-                    progress: Progress::Claimed { .. } | Progress::Completed { .. },
-                    is_by_default: true,
-                },
-            is_of_run: false,
-        }) = error.obstacle.as_deref()
+        let Cause::Record(RecordError::OtherPayload {
+            progress: Progress::Claimed { .. } | Progress::Completed { .. },
+            compared: Compared::ByDefault,
+        }) = error.cause()
         else {
             return error;
         };

@@ -3,8 +3,7 @@
 //!
 //! [rfc]: https://www.rfc-editor.org/rfc/rfc9457
 
-use std::error::Error as StdError;
-use std::iter::successors;
+use std::error::Error as _;
 use std::time::{Duration, SystemTime};
 
 use http::StatusCode;
@@ -14,7 +13,7 @@ use serde::Serialize;
 use super::binding::BoundPart;
 use super::reply::Reply;
 use crate::engine::left;
-use crate::error::{Error, ErrorKind};
+use crate::error::{Cause, Error, ErrorKind, OwnerKind, RecordError, Refused};
 
 /// The largest `Retry-After`, in seconds. The attempt that holds the key usually finishes long
 /// before its lease ends.
@@ -23,9 +22,6 @@ const LONGEST_WAIT: u64 = 5;
 /// The page that error responses about a key link to, unless the user has set another.
 pub(super) const DRAFT: &str =
     "https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/";
-
-/// The text that introduces a link to the manual in an error message.
-const POINTER: &str = "More: ";
 
 #[derive(Serialize)]
 struct Problem<'a> {
@@ -39,32 +35,11 @@ struct Problem<'a> {
 }
 
 /// Answers a request that the service could not read. The client gets the error's text, because it
-/// describes the client's own request.
+/// describes the client's own request. So such an error must not point to the manual.
 pub(super) fn unreadable(status: StatusCode, error: &Error, documentation: &str) -> Reply {
     let is_about_the_key = status == StatusCode::BAD_REQUEST && error.kind() != ErrorKind::Decode;
     let link = is_about_the_key.then_some(documentation);
-    reply_in(error).unwrap_or_else(|| {
-        let detail = without_manual(&error.to_string());
-        problem(status, error.kind(), &detail, link)
-    })
-}
-
-/// Removes the pointers to the manual from an error's text. Errors that all sources share have one
-/// for the log, but the clients of the user's API have no use for it.
-fn without_manual(text: &str) -> String {
-    let is_of_address =
-        |character: char| character.is_ascii_alphanumeric() || "/._#-".contains(character);
-    let mut parts = text.split(POINTER);
-    let mut kept = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        if part.starts_with("docs/") {
-            kept.truncate(kept.trim_end_matches(['.', ' ']).len());
-            kept += part.trim_start_matches(is_of_address);
-        } else {
-            kept.extend([POINTER, part]);
-        }
-    }
-    kept
+    reply_in(error).unwrap_or_else(|| problem(status, error.kind(), &error.to_string(), link))
 }
 
 /// Answers a request that failed before its claim through the service's own fault, such as a panic
@@ -88,16 +63,29 @@ fn reply_in(error: &Error) -> Option<Reply> {
         error.kind(),
         ErrorKind::Handler | ErrorKind::PermanentHandler | ErrorKind::Decode
     );
-    // S5. If the crate has blocked a step, the handler's reply is not sent. The handler may have
+    // S5. A client that got a reply while a call is in doubt would pay again. The handler may also have
     // mistaken the crate's error for the provider's answer.
-    let source = error
-        .source()
-        .filter(|_| is_yours && !error.steps.has_refused_step)?;
-    match source.downcast_ref::<Error>() {
+    if !is_yours || error.steps().has_call_in_doubt() {
+        return None;
+    }
+    match error.nested() {
         // The handler has passed on the error of a `run`, whose closure may have returned a reply.
-        Some(inner) if inner.steps.has_open_step => None,
-        Some(inner) => reply_in(inner),
-        None => source.downcast_ref().cloned(),
+        Some(run_error) => reply_in(run_error),
+        None => error.source()?.downcast_ref().cloned(),
+    }
+}
+
+/// Returns the kind of the error of a `run`, at any depth, if the client's request has caused that error
+/// and no call is in doubt.
+fn rejection_by_run(error: &Error) -> Option<ErrorKind> {
+    if error.kind() != ErrorKind::Handler || error.steps().has_call_in_doubt() {
+        return None;
+    }
+    let run_error = error.nested()?;
+    match run_error.cause() {
+        Cause::Record(RecordError::OtherOwner(OwnerKind::Client)) => Some(ErrorKind::OtherOwner),
+        _ if run_error.is_payload_mismatch() => Some(ErrorKind::PayloadMismatch),
+        _ => rejection_by_run(run_error),
     }
 }
 
@@ -105,22 +93,15 @@ fn reply_in(error: &Error) -> Option<Reply> {
 /// returned as its error, if the client may get it. Otherwise the error's kind decides the status,
 /// the advice on retrying, and `Retry-After`.
 pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentation: &str) -> Reply {
-    let kind = match reply_in(error) {
-        // S5. If a step's call has no known result, the client has to retry, whatever the handler
-        // has replied.
-        _ if error.steps.has_open_step => ErrorKind::Step,
-        Some(reply) => return reply,
-        None if error.steps.has_unfinished_run => ErrorKind::Step,
-        None if error.kind() == ErrorKind::Handler && is_of_other_client(error) => {
-            ErrorKind::OtherOwner
-        }
-        // A `run` inside the handler found that its key was used with a different payload.
-        None if error.kind() == ErrorKind::Handler
-            && error.of_run().is_some_and(Error::is_payload_mismatch) =>
-        {
-            ErrorKind::PayloadMismatch
-        }
-        None => error.kind(),
+    if let Some(reply) = reply_in(error) {
+        return reply;
+    }
+    let steps = error.steps();
+    // S5. If a step's call has no known result, the client has to retry.
+    let kind = if steps.open.is_some() || steps.has_unfinished_run {
+        ErrorKind::Step
+    } else {
+        rejection_by_run(error).unwrap_or(error.kind())
     };
     let (status, detail) = match kind {
         ErrorKind::InProgress => (
@@ -144,7 +125,7 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
              the same with `fingerprint_at`, after which the keys that are already used are no longer \
              compared.",
         ),
-        ErrorKind::OtherOwner if is_of_other_client(error) => (
+        ErrorKind::OtherOwner if error.kind() == ErrorKind::Handler => (
             StatusCode::UNPROCESSABLE_ENTITY,
             "Another client has already requested an operation with the id that this request uses. \
              A retry will not help, unless that request is still running and then fails.",
@@ -159,12 +140,12 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
             "It is not known whether the request took effect. It has no idempotency key, so a \
              retry could repeat its effect.",
         ),
-        _ if error.steps.has_lost_result => (
+        _ if steps.refused == Some(Refused::ResultLost) => (
             StatusCode::INTERNAL_SERVER_ERROR,
             "The request has taken effect in part, and only the service's operator can complete it. Do not send it \
              with a new key.",
         ),
-        _ if error.steps.has_overdue_step => (
+        _ if steps.has_overdue_step => (
             StatusCode::INTERNAL_SERVER_ERROR,
             "An earlier attempt at this request may have taken effect in part, and only the service's \
              operator can complete it. Do not send it with a new key.",
@@ -195,12 +176,6 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
     };
     reply.set_header(RETRY_AFTER, HeaderValue::from(wait));
     reply
-}
-
-/// Returns whether the handler has passed on the error of a `run`, at any depth, whose key belongs to
-/// another client.
-fn is_of_other_client(error: &Error) -> bool {
-    successors(error.of_run(), |error| error.of_run()).any(|error| error.is_of_other_client)
 }
 
 /// Answers a request that differs in this part from the earlier request with its key.
@@ -278,21 +253,4 @@ fn problem(status: StatusCode, kind: ErrorKind, detail: &str, link: Option<&str>
         reply.set_header(LINK, link);
     }
     reply
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_client_gets_no_pointer_to_the_manual() {
-        let pointer = format!("{POINTER}docs/keys.md#if-the-body-changes");
-        for (text, expected) in [
-            (format!("no key. {pointer}"), "no key"),
-            (format!("no key. {pointer}: a cause"), "no key: a cause"),
-            ("no key. More: ask us".to_owned(), "no key. More: ask us"),
-        ] {
-            assert_eq!(without_manual(&text), expected);
-        }
-    }
 }

@@ -9,7 +9,7 @@ use std::iter::successors;
 use http::StatusCode;
 
 use super::reply::Reply;
-use crate::error::Error;
+use crate::error::{Error, OpenSteps};
 use crate::runtime::panic::text_contained;
 
 /// Logs an error if the failed attempt leaves a call behind that a retry may never complete. `sent`
@@ -23,7 +23,7 @@ pub(super) fn log_if_call_is_left(error: &Error, sent: StatusCode) {
              the check that rejected it a step of its own, and deploy that when no request is \
              unfinished. More: docs/http.md#if-you-reject-a-request-after-a-step"
         );
-    } else if error.steps.has_done_step && !sent.is_server_error() {
+    } else if error.steps().has_done_step && !sent.is_server_error() {
         let error = text_contained(error);
         tracing::error!(
             "{error}, and the client got {sent}, which it may never retry. Nothing was committed, so \
@@ -38,9 +38,10 @@ pub(super) fn log_if_call_is_left(error: &Error, sent: StatusCode) {
 /// the request without reaching a step of an earlier attempt. A 409 or a 429 is no rejection,
 /// because it asks the client to come back later.
 fn rejection_before_a_step(error: &Error) -> Option<StatusCode> {
-    let errors = || successors(Some(error), |&error| error.source()?.downcast_ref());
+    let errors = || successors(Some(error), |&error| error.nested());
     let status = errors().last()?.source()?.downcast_ref::<Reply>()?.status();
     let is_rejection = status.is_client_error()
         && !matches!(status, StatusCode::CONFLICT | StatusCode::TOO_MANY_REQUESTS);
-    (is_rejection && errors().any(|error| error.steps.has_skipped_step)).then_some(status)
+    (is_rejection && errors().any(|error| error.steps().open == Some(OpenSteps::Skipped)))
+        .then_some(status)
 }

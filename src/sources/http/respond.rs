@@ -27,7 +27,7 @@ use super::service::HttpService;
 use super::source::{HttpRequest, RequestParts};
 use super::{context, problem, rejection};
 use crate::engine::{self, Deadlines, WorkError};
-use crate::error::{Error, ErrorKind};
+use crate::error::{Error, ErrorKind, ForeignSteps, RecordError};
 use crate::idempotency::KeyOrUnprotected;
 use crate::message::steps::{StepContext, StepStorage};
 use crate::message::{Attempt, HandlerError, Message, SourceKind};
@@ -185,12 +185,8 @@ impl<T: Send + 'static> HttpService<T> {
         let steps = request.attempt().step_context.steps();
         if let Some(part) = steps.and_then(|steps| binding.bind(steps)) {
             let _ = replies.set(Err(part));
-            let what = "a different request has already run steps under this key, so the handler did not \
-                 run";
-            return Err(WorkError::NotRun(Error::new(
-                ErrorKind::PayloadMismatch,
-                what,
-            )));
+            let error = RecordError::ForeignSteps(ForeignSteps::Request);
+            return Err(WorkError::NotRun(error.into()));
         }
         let is_preflight = is_preflight(request.parts());
         let transaction = self.handler.handle(request).await?;

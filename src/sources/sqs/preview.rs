@@ -13,7 +13,7 @@ use super::event::{Records, SqsBatch};
 use super::record::SqsRecord;
 use super::service::SqsService;
 use crate::engine;
-use crate::error::Error;
+use crate::error::{Error, Progress, RecordError};
 use crate::message::Delivery;
 use crate::message::steps::names_of_results;
 use crate::protocol::fingerprint::{Fingerprint, ReadPayload};
@@ -319,7 +319,9 @@ fn forecast(view: RecordView, claim: &ClaimRequest) -> Forecast {
     let record = match view {
         RecordView::Nothing => return Forecast::Run,
         RecordView::Record(record) => record,
-        RecordView::Unreadable(problem) => return Forecast::Fail(engine::unreadable(&problem)),
+        RecordView::Unreadable(problem) => {
+            return Forecast::Fail(RecordError::Unreadable(problem).into());
+        }
     };
     // An attempt takes a free record even if it can't continue that record's steps.
     if record.is_free(claim.now) || claim.applies_to(Some(&record)) {
@@ -327,14 +329,17 @@ fn forecast(view: RecordView, claim: &ClaimRequest) -> Forecast {
     }
     match claim.classify_refusal(&record) {
         Refusal::PayloadMismatch => {
-            let has_steps = !record.is_completed() && !record.steps.is_empty();
-            Forecast::Fail(engine::payload_mismatch(
-                claim.fingerprint.as_ref(),
-                has_steps,
-            ))
+            // A forecast gets no verdict, so only what the error's text needs is known.
+            let progress = if !record.is_completed() && !record.steps.is_empty() {
+                Progress::HasSteps
+            } else {
+                Progress::Claimed { until: None }
+            };
+            let compared = Fingerprint::comparison(claim.fingerprint.as_ref());
+            Forecast::Fail(RecordError::OtherPayload { progress, compared }.into())
         }
-        Refusal::OtherOwner(kind) => Forecast::Fail(engine::other_owner(kind)),
-        Refusal::HoldsSteps => Forecast::Fail(engine::holds_steps()),
+        Refusal::OtherOwner(kind) => Forecast::Fail(RecordError::OtherOwner(kind).into()),
+        Refusal::HoldsSteps => Forecast::Fail(RecordError::HoldsSteps.into()),
         Refusal::Duplicate => Forecast::Duplicate,
         Refusal::InProgress | Refusal::LeaseLost | Refusal::AlreadyApplied => {
             let end = record

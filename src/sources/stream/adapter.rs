@@ -452,7 +452,7 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
         }
         match (outcome, parking) {
             (Err(WorkError::Handler(error)), Some(parking))
-                if error.is_permanent() && step_context.allows_final_error() =>
+                if error.is_permanent() && step_context.unsettled(&[]).is_none() =>
             {
                 // S5. If a step's call has no known result, the record fails instead of being
                 // parked, because the next attempt may get that result. If there already was an

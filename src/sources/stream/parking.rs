@@ -278,7 +278,14 @@ impl ParkingContext {
         mut ended: AttemptReport,
         circumstances: Circumstances<'_>,
     ) -> Report {
-        let is_to_park = |error: &Error| error.verdict(circumstances.retry) == Verdict::Park;
+        let is_to_park = |error: &Error| match error.verdict(circumstances.retry) {
+            Verdict::Park => true,
+            Verdict::Block
+            | Verdict::FailAlone
+            | Verdict::Wait
+            | Verdict::Skip
+            | Verdict::Replay => false,
+        };
         match ended.result {
             Err(error) if is_to_park(&error) && error.other_payload().is_none() => {
                 let write_set = |attempt: Attempt| self.park_for(error, &attempt.step_context);

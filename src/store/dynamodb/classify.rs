@@ -20,11 +20,11 @@ use aws_smithy_runtime_api::client::dns::ResolveDnsError;
 use super::connecting::{CONNECT_TIMEOUT, Connecting};
 use super::expressions::Layout;
 use super::{redact, throttling};
+use crate::error::Doubt;
 use crate::error::{Chain, without_request};
 use crate::protocol::answer::{CommitAnswer, Failure, RecordView, StoreError};
 use crate::protocol::request::CommitRequest;
 use crate::runtime::threads::BLOCKED;
-use crate::transaction::failed_condition::Doubt;
 use crate::transaction::write::{Write, name_of};
 
 /// What an error has to know about the request that has failed.
@@ -83,14 +83,9 @@ where
         .as_service_error()
         .map(|error| throttling::describe(error))
         .unwrap_or_default();
-    let id = match error.request_id() {
-        Some(id) => format!(" (request {id})"),
-        None => String::new(),
-    };
-    StoreError::new(
-        failure,
-        format!("{request} failed: {description}{reasons}{id}"),
-    )
+    StoreError::new(failure, format!("{request} failed: {description}{reasons}"))
+        .with_fault(redact::setup_fault(code, error.message()))
+        .with_request_id(error.request_id())
 }
 
 /// Returns the error for a failed read of one of the user's items.
@@ -126,6 +121,7 @@ pub(super) fn statement_error(
         failure,
         format!("{} failed: {description}", context.request),
     )
+    .with_fault(redact::setup_fault(code, error.message()))
 }
 
 /// Classifies an error of the SDK by whether the request may have been applied, and whether a retry
@@ -340,11 +336,14 @@ fn impossible(
     let code = reason.code().unwrap_or_default();
     let write = at.checked_sub(usize::from(request.completion.is_some()));
     let description = redact::describe(code, reason.message(), write.is_none());
-    let text = match write {
-        Some(_) => description,
-        None => format!("the record in the table {:?}: {description}", layout.table),
+    let error = match write {
+        Some(_) => StoreError::new(Failure::Rejected, description),
+        None => {
+            let text = format!("the record in the table {:?}: {description}", layout.table);
+            StoreError::new(Failure::Rejected, text).about_record()
+        }
     };
-    let error = StoreError::new(Failure::Rejected, text);
+    let error = error.with_fault(redact::setup_fault(code, reason.message()));
     CommitAnswer::Impossible { write, error }
 }
 

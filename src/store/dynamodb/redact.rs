@@ -6,7 +6,7 @@
 //! phrases of [`KNOWN_PHRASES`], and the crate prints its own copy of the phrase. If AWS rewords a
 //! message, the error therefore says less, and still shows no value.
 
-use crate::fixed_text::FixedText::{AllActions, TheFunctions};
+use crate::protocol::answer::SetupFault;
 
 /// Codes whose messages describe the caller, a table or the service, and never an item.
 const CODES_WITHOUT_ITEMS: [&str; 22] = [
@@ -35,6 +35,7 @@ const CODES_WITHOUT_ITEMS: [&str; 22] = [
 ];
 
 const MISSING_KEY: &str = "Missing the key";
+const OTHER_SCHEMA: &str = "key element does not match the schema";
 const RESERVED_WORD: &str = "reserved keyword:";
 
 /// Phrases of messages that may quote an item, each with its advice. The first match counts.
@@ -48,7 +49,7 @@ const KNOWN_PHRASES: &[(&str, &str)] = &[
     ("failed to satisfy constraint", "; check the names of the tables and the lengths of the keys"),
     (MISSING_KEY, WRONG_KEY),
     ("Type mismatch for key", WRONG_KEY),
-    ("key element does not match the schema", WRONG_KEY),
+    (OTHER_SCHEMA, WRONG_KEY),
     ("One of the required keys was not given", WRONG_KEY),
     ("Size of hashkey", "; a partition key takes at most 2,048 bytes: shorten or hash the value"),
     ("Aggregated size of all range keys", "; a sort key takes at most 1,024 bytes: shorten or hash the value"),
@@ -135,49 +136,50 @@ fn name_after<'m>(message: &'m str, phrase: &str) -> Option<&'m str> {
         .then_some(word)
 }
 
-/// Returns the advice on an error about credentials, permissions, a table or its KMS key. The text
-/// begins with a semicolon, so that it can be appended to the error. It is empty if there is no
-/// advice.
-fn advice_on_code(code: &str, message: &str) -> String {
-    // DynamoDB passes a denial or throttling by KMS on under its own codes.
-    let mentions_kms = message.contains("KMS") || message.contains("kms:");
+/// Returns the mistake in the caller's setup that an error shows.
+pub(super) fn setup_fault(code: &str, message: Option<&str>) -> Option<SetupFault> {
+    let message = message.unwrap_or_default();
     match code {
         "AccessDenied" | "AccessDeniedException" => {
-            if message.contains("perform: dynamodb:") {
-                format!(
-                    "; allow {TheFunctions} role this action, and check that no other policy denies \
-                     it, such as a VPC endpoint's policy"
-                )
-            } else if mentions_kms {
-                format!(
-                    "; allow {TheFunctions} role kms:Decrypt on the KMS key that encrypts the \
-                     table, in its policy and in the key's"
-                )
+            Some(if message.contains("perform: dynamodb:") {
+                SetupFault::ActionDenied
+            } else if mentions_kms(message) {
+                SetupFault::KmsKeyDenied
             } else {
-                format!("; allow {TheFunctions} role dynamodb:{AllActions}")
-            }
+                SetupFault::Denied
+            })
         }
-        "ThrottlingException" | "RequestLimitExceeded" if mentions_kms => {
+        "ExpiredTokenException" | "UnrecognizedClientException" => Some(SetupFault::BadCredentials),
+        _ => message
+            .contains(OTHER_SCHEMA)
+            .then_some(SetupFault::WrongKey),
+    }
+}
+
+/// DynamoDB passes a denial or throttling by KMS on under its own codes.
+fn mentions_kms(message: &str) -> bool {
+    message.contains("KMS") || message.contains("kms:")
+}
+
+/// Returns the advice on an error about a table or its KMS key. The text begins with a semicolon, so that
+/// it can be appended to the error. It is empty if there is no advice.
+fn advice_on_code(code: &str, message: &str) -> &'static str {
+    match code {
+        "ThrottlingException" | "RequestLimitExceeded" if mentions_kms(message) => {
             "; KMS throttles the key that encrypts the table: ask for a higher quota of requests"
-                .to_owned()
         }
         "ResourceNotFound" | "ResourceNotFoundException" => {
-            "; check the table's name, Region and account, and that it is active".to_owned()
+            "; check the table's name, Region and account, and that it is active"
         }
-        "ExpiredTokenException" | "UnrecognizedClientException" => format!(
-            "; check where {TheFunctions} credentials come from: they have expired, or belong to \
-             another account or Region"
-        ),
-        "InaccessibleEncryptionCredentialsException" => UNUSABLE_KMS_KEY.to_owned(),
-        _ if code.starts_with("KMS") => UNUSABLE_KMS_KEY.to_owned(),
-        _ => String::new(),
+        "InaccessibleEncryptionCredentialsException" => UNUSABLE_KMS_KEY,
+        _ if code.starts_with("KMS") => UNUSABLE_KMS_KEY,
+        _ => "",
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixed_text::FixedText::WrongTableKey;
 
     fn invalid(message: &str) -> String {
         describe("ValidationException", Some(message), false)
@@ -203,9 +205,10 @@ mod tests {
     }
 
     #[test]
-    fn the_command_finds_its_words_for_a_wrong_key() {
-        let text = invalid("The provided key element does not match the schema");
-        assert!(text.contains(WrongTableKey.as_str()), "{text}");
+    fn a_wrong_key_is_a_fault_that_the_command_can_explain() {
+        let message = Some("The provided key element does not match the schema");
+        let fault = setup_fault("ValidationException", message);
+        assert_eq!(fault, Some(SetupFault::WrongKey));
     }
 
     #[test]

@@ -21,38 +21,7 @@ use super::expression::{
 };
 use super::item::Item;
 use super::write::{Kind, Write};
-
-/// Why a false condition does not mean what its author intends. The message then fails: it is not
-/// stale, and no alternative is committed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Doubt {
-    /// Two numbers compare wrongly, because one or both are strings.
-    AmountAsText,
-    /// The two versions have different types.
-    OtherType,
-    /// The two versions are strings that DynamoDB can't order as they are meant.
-    OtherOrder,
-    /// The guard needs a version, and the item does not exist.
-    NoItem,
-    /// The guard needs a version, and the item has none, or has NULL.
-    NoVersion,
-    /// The guard expects a version that the item does not have yet.
-    Early,
-    /// The guard is false because of a part that tests no version.
-    OtherPart,
-    /// The item has this very version, and the write would change the item.
-    Tie,
-    /// The item is newer, but the guard of another write holds.
-    OtherGuardHolds,
-}
-
-impl Doubt {
-    /// Returns whether each retry of the message fails in the same way, without anyone's mistake
-    /// that could be repaired in the meantime.
-    pub(crate) fn is_final(self) -> bool {
-        matches!(self, Self::Tie | Self::OtherGuardHolds)
-    }
-}
+use crate::error::Doubt;
 
 impl Write {
     /// Returns why the failure of this write's condition can't be trusted, given the `stored` item

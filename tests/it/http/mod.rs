@@ -6,6 +6,7 @@ mod deployments;
 mod gateways;
 mod keys;
 mod methods;
+mod nested_runs;
 mod owners;
 mod refusals;
 mod replies;

@@ -57,6 +57,11 @@ impl Undone {
     /// group have not waited for such a message.
     pub(super) fn can_never_succeed(&self) -> bool {
         let error = self.result.error.as_ref();
-        error.is_some_and(|error| error.verdict(Retry::Queue) == Verdict::FailAlone)
+        error.is_some_and(|error| match error.verdict(Retry::Queue) {
+            Verdict::FailAlone => true,
+            Verdict::Block | Verdict::Wait | Verdict::Skip | Verdict::Park | Verdict::Replay => {
+                false
+            }
+        })
     }
 }

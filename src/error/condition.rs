@@ -1,0 +1,204 @@
+//! The errors of a commit in which a condition of the handler's writes has failed.
+
+use std::fmt;
+
+use super::ObstacleKind;
+
+/// Each variant names its writes in words, such as `write 1 of 2 (update on "orders")`.
+pub(crate) enum ConditionError {
+    /// No alternative follows the handler's transaction, or the alternative with this number.
+    NoAlternative {
+        writes: String,
+        alternative: Option<u32>,
+    },
+    /// The opposite conditions of an alternative still fail after the last restart (G6).
+    ItemKeepsChanging {
+        writes: String,
+        restarts: u32,
+    },
+    /// The conditions are marked as optimistic locks.
+    LostRace {
+        writes: String,
+    },
+    Doubtful(DoubtfulWrite),
+}
+
+/// A write whose failed condition does not mean what its author intends.
+pub(crate) struct DoubtfulWrite {
+    pub(crate) doubt: Doubt,
+    pub(crate) name: String,
+    pub(crate) is_put_if_newer: bool,
+    /// Whether an `or_else` could be added that only this write's condition leads to.
+    pub(crate) may_get_or_else: bool,
+}
+
+/// Why a false condition does not mean what its author intends. The message then fails: it is not
+/// stale, and no alternative is committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// Two numbers compare wrongly, because one or both are strings.
+    AmountAsText,
+    /// The two versions have different types.
+    OtherType,
+    /// The two versions are strings that DynamoDB can't order as they are meant.
+    OtherOrder,
+    /// The guard needs a version, and the item does not exist.
+    NoItem,
+    /// The guard needs a version, and the item has none, or has NULL.
+    NoVersion,
+    /// The guard expects a version that the item does not have yet.
+    Early,
+    /// The guard is false because of a part that tests no version.
+    OtherPart,
+    /// The item has this very version, and the write would change the item.
+    Tie,
+    /// The item is newer, but the guard of another write holds.
+    OtherGuardHolds,
+}
+
+impl Doubt {
+    /// Returns whether each retry of the message fails in the same way, without anyone's mistake
+    /// that could be repaired in the meantime.
+    pub(crate) fn is_final(self) -> bool {
+        matches!(self, Self::Tie | Self::OtherGuardHolds)
+    }
+
+    /// Returns the obstacle that this doubt is. Any other doubt is simply retried.
+    pub(crate) fn obstacle(self, is_put_if_newer: bool) -> Option<ObstacleKind> {
+        if self.is_final() {
+            Some(ObstacleKind::FinalGuard)
+        } else {
+            (self == Self::OtherOrder && is_put_if_newer).then_some(ObstacleKind::UnorderedVersions)
+        }
+    }
+}
+
+impl ConditionError {
+    pub(super) fn obstacle(&self) -> Option<ObstacleKind> {
+        match self {
+            Self::Doubtful(write) => write.doubt.obstacle(write.is_put_if_newer),
+            Self::NoAlternative { .. } | Self::ItemKeepsChanging { .. } | Self::LostRace { .. } => {
+                None
+            }
+        }
+    }
+}
+
+impl fmt::Display for ConditionError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoAlternative {
+                writes,
+                alternative,
+            } => {
+                write!(f, "the condition of {writes} ")?;
+                match alternative {
+                    Some(number) => write!(
+                        f,
+                        "in alternative {number} failed, too, and no other follows"
+                    )?,
+                    None => f.write_str("failed and the handler gave no alternative")?,
+                }
+                f.write_str(
+                    "; nothing was written. If that is an ordinary case, say with `or_else` what to write \
+                     instead. If the condition is an optimistic lock, mark it with `rerun_if_condition_fails`. \
+                     More: docs/outcomes.md#condition",
+                )
+            }
+            Self::ItemKeepsChanging { writes, restarts } => write!(
+                f,
+                "other writers keep changing the item of {writes} in an alternative, so nothing was written. \
+                 The condition that had failed on that item was true again before the alternative could be \
+                 committed, even after {restarts} restarts. Read the item with a `Snapshot`, and decide in \
+                 the handler. More: docs/effects.md#create-an-item-if-it-is-missing"
+            ),
+            Self::LostRace { writes } => write!(
+                f,
+                "the condition of {writes} failed, so nothing was written and the work can run again. \
+                 Usually another writer has changed the item since it was read. If the condition fails \
+                 every time, check that each run reads the whole item from the table, and that a condition \
+                 of your own tests only for a change. More: docs/contention.md#if-a-message-keeps-losing"
+            ),
+            Self::Doubtful(write) => write.fmt(f),
+        }
+    }
+}
+
+impl fmt::Display for DoubtfulWrite {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            doubt, name: write, ..
+        } = self;
+        let (problem, advice) = match doubt {
+            Doubt::AmountAsText => (
+                format!(
+                    "the condition of {write} can't compare two amounts, because one or both are strings"
+                ),
+                "Decimal types are stored as strings unless you wrap them in `Number`, both in the item \
+                 and in the condition",
+            ),
+            Doubt::OtherType => (
+                format!(
+                    "the stored version can't be compared with the version in {write}, because their types differ"
+                ),
+                "Usually they are a string and a number. Fix the item or the message, and store versions \
+                 as numbers",
+            ),
+            Doubt::OtherOrder => (
+                format!(
+                    "the stored version can't be compared with the version in {write}, because DynamoDB \
+                     sorts strings byte by byte, which does not order \"9\" and \"10\", or times in two \
+                     formats or zones"
+                ),
+                "Store the version as a number, in a new attribute",
+            ),
+            Doubt::NoItem => (
+                format!("the version guard of {write} failed only because the item does not exist"),
+                "To create the item, begin the guard with `attribute_not_exists(version) OR`",
+            ),
+            Doubt::NoVersion => (
+                format!(
+                    "the version guard of {write} failed, but the stored version is missing or NULL"
+                ),
+                "Give the item a version. Or remove a NULL from the item, and let the guard accept a \
+                 missing version, as in `attribute_not_exists(version) OR …`",
+            ),
+            Doubt::Early => (
+                format!(
+                    "the version guard of {write} expects a version that the item does not have yet"
+                ),
+                "The message succeeds once the one before it has arrived. If that one is lost, send it \
+                 again",
+            ),
+            Doubt::OtherPart => (
+                format!(
+                    "the version guard of {write} failed because of a part that tests no version, so the \
+                     message may not be outdated"
+                ),
+                "Check what that part tests in the item, and the type of its value",
+            ),
+            Doubt::Tie => (
+                format!("the item of {write} already has this version, but with other contents"),
+                "Use a finer version, so that no two changes have the same one. If any of the tied \
+                 messages will do, add `.if_stale(Transaction::new())`, which keeps the stored item and \
+                 drops this message",
+            ),
+            Doubt::OtherGuardHolds => (
+                format!("{write} is outdated, but the version guard of another write holds"),
+                "Commit independent items separately, each in a `run` or a message of its own. If one \
+                 outdated item makes the whole message outdated, add `.if_stale(Transaction::new())`",
+            ),
+        };
+        let may_be_meant = matches!(doubt, Doubt::NoItem | Doubt::NoVersion | Doubt::OtherPart);
+        let or_else = if may_be_meant && !self.is_put_if_newer && self.may_get_or_else {
+            ". To drop the message whenever this condition is false, replace `stale_if_condition_fails` \
+             with `.or_else(Transaction::new())`"
+        } else {
+            ""
+        };
+        write!(
+            f,
+            "{problem}; nothing was written. {advice}{or_else}. More: docs/outcomes.md#condition"
+        )
+    }
+}
