@@ -44,25 +44,7 @@ pub(crate) struct HeldLocks {
     items: Vec<ItemHash>,
 }
 
-tokio::task_local! {
-    /// The locks for the commit of an `Idempotency::run` inside the current handler.
-    static FOR_RUNS: Option<ItemLocks>;
-}
-
 impl ItemLocks {
-    /// Runs a handler, and lets each `Idempotency::run` inside it use these locks.
-    pub(super) fn lend<F: Future>(
-        locks: Option<Self>,
-        handler: F,
-    ) -> impl Future<Output = F::Output> {
-        FOR_RUNS.scope(locks, handler)
-    }
-
-    /// Returns the locks that the handler around the caller has lent.
-    pub(crate) fn of_handler() -> Option<Self> {
-        FOR_RUNS.try_get().ok().flatten()
-    }
-
     /// Returns the items that a commit of these writes has to lock.
     pub(super) fn needed(&self, writes: &[Write], keys: &KeyAttributes) -> Vec<ItemHash> {
         items(writes, keys, |table| self.is_locked(table))

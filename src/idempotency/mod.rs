@@ -7,6 +7,7 @@
 mod builder;
 mod call;
 mod call_key;
+mod enclosing;
 mod environment;
 mod parked;
 mod refusal;
@@ -20,6 +21,7 @@ use std::time::{Duration, SystemTime};
 pub use self::builder::IdempotencyBuilder;
 pub use self::call::Done;
 pub use self::call_key::CallKey;
+pub(crate) use self::enclosing::Enclosing;
 #[cfg(any(feature = "event", feature = "streams"))]
 pub(crate) use self::parked::ParkedMark;
 pub(crate) use self::refusal::fail_if_parked;

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::handler_error::HandlerError;
-use super::steps::{OpenStep, Step, StepContext, StepStorage};
+use super::steps::{Lineage, OpenStep, Step, StepContext, StepStorage};
 use crate::protocol::record_id::downstream_key;
 
 /// One attempt to process a message or a call to [`Idempotency::run`](crate::Idempotency::run). It
@@ -39,7 +39,7 @@ impl Attempt {
         Self {
             record_id,
             deadline,
-            step_context: StepContext::new(StepStorage::of_test(), false),
+            step_context: StepContext::new(StepStorage::of_test(), false, Lineage::default()),
         }
     }
 

@@ -17,14 +17,10 @@ impl Outbox {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Rows(());
 
 impl Rows {
-    pub(crate) fn collect<F: Future>(&self, handler: F) -> F {
-        handler
-    }
-
     pub(crate) fn push(&self, outbox: &Outbox, _: Row) {
         match *outbox {}
     }
@@ -33,5 +29,5 @@ impl Rows {
         Duration::ZERO
     }
 
-    pub(crate) async fn flush(&self, _: Deadlines, _: &dyn Clock) {}
+    pub(crate) async fn flush(&self, _: Option<&Self>, _: Deadlines, _: &dyn Clock) {}
 }

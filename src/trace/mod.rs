@@ -13,7 +13,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use serde::{Deserialize, Serialize};
 use tracing::Span;
 
-pub(crate) use self::outgoing::with_x_ray;
 use crate::runtime::panic;
 
 pub(crate) const TRACEPARENT: &str = "traceparent";

@@ -7,30 +7,18 @@ use super::{
 };
 
 /// The variable in which `lambda_runtime::run` keeps the X-Ray header of the current invocation.
-const OF_INVOCATION: &str = "_X_AMZN_TRACE_ID";
-
-tokio::task_local! {
-    /// The X-Ray header of the message or HTTP request that is being processed. It is local to the
-    /// task, so that a call of `Idempotency::run` inside the handler finds it, too.
-    static OF_MESSAGE: Option<String>;
-}
-
-/// Processes a message whose outgoing messages continue the trace in this X-Ray header. Without a
-/// header, a service that is called inside another handler continues the trace of that handler.
-pub(crate) fn with_x_ray<F: Future>(
-    header: Option<String>,
-    work: F,
-) -> impl Future<Output = F::Output> {
-    let header = header.or_else(|| OF_MESSAGE.try_get().ok().flatten());
-    OF_MESSAGE.scope(header, work)
-}
+const X_RAY_VARIABLE: &str = "_X_AMZN_TRACE_ID";
 
 impl TraceContext {
     /// Returns the context of the handler that has just run in the current span. If the user's
-    /// propagator supplies no X-Ray header, the one of the incoming message is passed on.
-    pub(crate) fn of_handler(propagator: Option<&dyn TracePropagator>) -> Self {
-        let incoming = OF_MESSAGE.try_get().ok().flatten();
-        let incoming = incoming.or_else(|| std::env::var(OF_INVOCATION).ok());
+    /// propagator supplies no X-Ray header, the `incoming` one of the message is passed on.
+    pub(crate) fn outgoing(
+        incoming: Option<&str>,
+        propagator: Option<&dyn TracePropagator>,
+    ) -> Self {
+        let incoming = incoming
+            .map(str::to_owned)
+            .or_else(|| std::env::var(X_RAY_VARIABLE).ok());
         let injected =
             propagator.map(|propagator| contained(|| propagator.inject(&Span::current())));
         let value = |name| injected.as_ref()?.get(name).map(String::as_str);

@@ -10,8 +10,9 @@ use crate::engine::requests::NO_ANSWER;
 use crate::error::{Cause, Error, ErrorKind, HandlerFailure, StepOutcome, without_value};
 use crate::message::HandlerError;
 use crate::message::steps::{PendingStep, StepBlocked, StepContext, StepName};
+use crate::runtime::host::Host;
+use crate::runtime::panic;
 use crate::runtime::threads::BLOCKED;
-use crate::runtime::{host, panic};
 use crate::store::StoreError;
 
 /// Returns the error for a handler that has ended without the results of these steps. Their calls
@@ -62,6 +63,7 @@ pub(crate) fn handler_out_of_time(
     had: Duration,
     open: &[StepName],
     step_context: &StepContext,
+    host: Host,
     threads_are_blocked: bool,
 ) -> Error {
     if let Some(why) = step_context.waited_in_vain() {
@@ -73,7 +75,7 @@ pub(crate) fn handler_out_of_time(
     let what = if threads_are_blocked {
         format!("{what}: {BLOCKED}")
     } else {
-        let advice = host::advice_on_timeout();
+        let advice = host.advice_on_timeout();
         format!("{what}. It had {had:.1?}: {advice}. More: docs/outcomes.md#deadline")
     };
     let mut error = Error::new(ErrorKind::Deadline, what);

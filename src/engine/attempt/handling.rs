@@ -73,7 +73,13 @@ impl Driver<'_> {
                 let threads = &self.engine.threads;
                 let are_blocked = threads.are_blocked_after(TimedOut::Deadline, took);
                 let steps = &self.steps.context;
-                handler_errors::handler_out_of_time(took, &open_steps, steps, are_blocked)
+                handler_errors::handler_out_of_time(
+                    took,
+                    &open_steps,
+                    steps,
+                    self.time.host,
+                    are_blocked,
+                )
             }
         };
         self.commit_nothing(Handled::Failed, error)
@@ -147,7 +153,12 @@ impl Driver<'_> {
             prepared.check_by_version()?;
         }
         let (routes, keys) = (self.engine.routes.as_ref(), &self.engine.key_attributes);
-        let trace = || TraceContext::of_handler(self.engine.trace_propagator.as_deref());
+        let trace = || {
+            TraceContext::outgoing(
+                self.commit.x_ray.as_deref(),
+                self.engine.trace_propagator.as_deref(),
+            )
+        };
         prepared.add_rows(routes, trace, self.record.token.random_part(), now, keys)
     }
 

@@ -49,7 +49,7 @@ use self::write_sets::WriteSets;
 use super::deadlines::Deadlines;
 use super::group::Groups;
 use super::requests::RetryBudget;
-use super::{AttemptReport, Coordination, Engine, Protection};
+use super::{AttemptReport, Engine, Protection, Surroundings};
 use crate::message::Attempt;
 use crate::message::steps::{StepContext, StepStorage};
 use crate::protocol::machine::{End, Machine, Mode, Next};
@@ -79,7 +79,7 @@ impl<'e> Driver<'e> {
         protection: Protection,
         deadlines: Deadlines,
         started: SystemTime,
-        coordination: Coordination<'e>,
+        surroundings: Surroundings<'e>,
     ) -> (Box<Self>, Next) {
         let Protection {
             mode,
@@ -103,11 +103,14 @@ impl<'e> Driver<'e> {
             None if mode == Mode::ByVersion => StepStorage::BY_VERSION,
             None => StepStorage::NOT_ENABLED,
         };
-        let Coordination {
+        let Surroundings {
             groups,
             locks,
             turn,
-        } = coordination;
+            x_ray,
+            host,
+            lineage,
+        } = surroundings;
         let driver = Self {
             engine,
             machine,
@@ -122,11 +125,12 @@ impl<'e> Driver<'e> {
                 deadlines,
                 started,
                 work_until,
+                host,
                 budget: RetryBudget::until(started, engine.clock.as_ref()),
             },
             claim: ClaimState::default(),
             steps: StepState {
-                context: StepContext::new(storage, engine.log_keys),
+                context: StepContext::new(storage, engine.log_keys, lineage),
                 recorder,
             },
             commit: CommitState {
@@ -136,6 +140,7 @@ impl<'e> Driver<'e> {
                 permit: groups.filter(|_| mode.has_record()).map(Groups::permit),
                 locks,
                 turn,
+                x_ray,
             },
             findings: Findings::default(),
             stats: Stats::default(),

@@ -15,6 +15,7 @@ use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::owner::Owners;
 use crate::protocol::record::FencingToken;
 use crate::protocol::retention::Retention;
+use crate::runtime::host::Host;
 use crate::store::{ClaimRequest, Failure};
 
 /// The values that an attempt writes into its record.
@@ -35,6 +36,8 @@ pub(super) struct TimeLimits<'e> {
     pub(super) started: SystemTime,
     /// When the handler is dropped, so that time is left to commit or to release the claim.
     pub(super) work_until: SystemTime,
+    /// Whose timeout has set these limits.
+    pub(super) host: Host,
     /// The time for the current request and its retries.
     pub(super) budget: RetryBudget<'e>,
 }
@@ -63,6 +66,8 @@ pub(super) struct CommitState<'e> {
     pub(super) locks: Option<ItemLocks>,
     /// The locks that a rerun holds from its start to its end.
     pub(super) turn: HeldLocks,
+    /// The X-Ray header that the outgoing messages continue.
+    pub(super) x_ray: Option<Arc<str>>,
 }
 
 /// The state of an attempt's steps: the part that the handler uses, and the part that saves

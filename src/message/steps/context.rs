@@ -1,16 +1,15 @@
 //! What one attempt knows about its steps: whether another call may begin, and whether the attempt
 //! may commit.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::panic::Location;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::entries::names_of_results;
-use super::nested_run::FailedRuns;
 use super::states::StepStates;
 use super::unchosen_key::UnchosenKey;
-use super::{ParkedAge, RecordedSteps, StepBlocked, StepName};
+use super::{Lineage, ParkedAge, RecordedSteps, RunFailure, StepBlocked, StepName};
 use crate::message::HandlerError;
 use crate::runtime::mutex::locked;
 
@@ -19,39 +18,37 @@ pub(crate) struct StepContext {
     pub(super) storage: StepStorage,
     /// Whether errors and logs show the names of steps, and not only their hashes (`log_keys`).
     pub(super) shows_names: bool,
+    pub(super) lineage: Lineage,
+    state: Mutex<State>,
+}
+
+/// What has happened in a handler, apart from the state of each step.
+#[derive(Default)]
+pub(super) struct State {
     /// The first error that the crate itself, and not a call, has returned for a step. Once this is
     /// set, the engine commits none of the handler's writes, even if the handler ignores that
     /// error.
-    pub(super) refused: OnceLock<StepBlocked>,
+    pub(super) refused: Option<StepBlocked>,
     /// The error of the first step that may not call again (S11), also in a `run` inside this
     /// handler.
-    pub(super) overdue: OnceLock<StepBlocked>,
-    /// The scope of the HTTP request that this handler or `run` works for. It is absent for an
-    /// anonymous request, and in a `run` that all clients share.
-    pub(super) client: OnceLock<String>,
+    pub(super) overdue: Option<StepBlocked>,
     /// Whether the handler has awaited any step.
-    pub(super) has_made_step: AtomicBool,
+    pub(super) has_made_step: bool,
     /// Whether the handler has asked for a downstream key, to call a service without a step.
-    pub(super) has_taken_key: AtomicBool,
+    pub(super) has_taken_key: bool,
     /// Set if this is the handler of a queue's message, and its service has no chosen key.
-    pub(super) unchosen_key: OnceLock<UnchosenKey>,
-    /// If this is the context of a `run` inside a handler: the context of that handler.
-    pub(super) parent: OnceLock<Arc<Self>>,
-    /// The number of `run`s that this context's code is inside of, in its task. It is 0 for the
-    /// handler of a message.
-    pub(super) depth: AtomicU8,
-    /// If this is the context of a `run` that reprocesses a parked stream record: that record's
-    /// age. It is boxed, because few contexts have one.
-    pub(super) parked_age: OnceLock<Box<ParkedAge>>,
-    /// The `run`s inside this handler that have failed. The first `run` creates the map, because
-    /// most handlers call no `run`.
-    pub(super) failed_runs: OnceLock<Mutex<FailedRuns>>,
+    pub(super) unchosen_key: Option<UnchosenKey>,
+    /// Set if this is a `run` that reprocesses a parked stream record.
+    pub(super) parked_age: Option<ParkedAge>,
+    /// The failed `run`s inside this handler, by the id of their record. An entry is removed if a later
+    /// `run` with the same key succeeds.
+    pub(super) failed_runs: BTreeMap<String, RunFailure>,
     /// Whether a `run` inside this handler has returned `Ok`, or its closure has awaited a step or
     /// asked for a downstream key. Such a `run` may have taken effect even if the handler commits
     /// nothing.
-    pub(super) has_effective_run: AtomicBool,
+    pub(super) has_effective_run: bool,
     /// Whether a `run` inside this handler has failed although one of its steps has a result.
-    pub(super) has_result_in_failed_run: AtomicBool,
+    pub(super) has_result_in_failed_run: bool,
 }
 
 /// Where an attempt saves the results of its steps.
@@ -90,23 +87,31 @@ impl StepStorage {
 }
 
 impl StepContext {
-    pub(crate) fn new(storage: StepStorage, shows_names: bool) -> Arc<Self> {
+    pub(crate) fn new(storage: StepStorage, shows_names: bool, lineage: Lineage) -> Arc<Self> {
         Arc::new(Self {
             storage,
             shows_names,
-            refused: OnceLock::new(),
-            overdue: OnceLock::new(),
-            client: OnceLock::new(),
-            has_made_step: AtomicBool::new(false),
-            has_taken_key: AtomicBool::new(false),
-            unchosen_key: OnceLock::new(),
-            parent: OnceLock::new(),
-            depth: AtomicU8::new(0),
-            parked_age: OnceLock::new(),
-            failed_runs: OnceLock::new(),
-            has_effective_run: AtomicBool::new(false),
-            has_result_in_failed_run: AtomicBool::new(false),
+            lineage,
+            state: Mutex::default(),
         })
+    }
+
+    /// Reads or changes the state. `access` must not call a method of any context, so that this lock is
+    /// never held together with one that is taken later.
+    pub(super) fn with_state<T>(&self, access: impl FnOnce(&mut State) -> T) -> T {
+        access(&mut locked(&self.state))
+    }
+
+    /// Returns the first error that the crate has returned for a step.
+    pub(super) fn refused_step(&self) -> Option<StepBlocked> {
+        self.with_state(|state| state.refused.clone())
+    }
+
+    /// Forbids the handler to commit or to begin another call, unless it has an earlier refusal.
+    pub(super) fn keep_refusal(&self, refusal: &StepBlocked) {
+        self.with_state(|state| {
+            state.refused.get_or_insert_with(|| refusal.clone());
+        });
     }
 
     pub(crate) fn steps(&self) -> Option<&RecordedSteps> {
@@ -142,10 +147,7 @@ impl StepContext {
     /// Returns the error that forbids this attempt to commit because a step was refused or a nested
     /// `run` was interrupted, if there is such an error.
     pub(crate) fn refusal(&self) -> Option<StepBlocked> {
-        self.refused
-            .get()
-            .cloned()
-            .or_else(|| self.refusal_after_run())
+        self.refused_step().or_else(|| self.refusal_after_run())
     }
 
     /// Yields to Tokio before a step or a `run` begins, if another step is running, has failed or
@@ -175,12 +177,11 @@ impl StepContext {
     /// a handler around it, was refused or dropped halfway. Unlike [`Self::refusal_of`], this
     /// ignores failed `run`s, which the handler can repeat.
     pub(super) fn lasting_refusal_of(&self, call: &dyn Display) -> Option<StepBlocked> {
-        if let Some(refusal) = self.refused.get() {
+        if let Some(refusal) = self.refused_step() {
             return Some(refusal.of_call(call));
         }
         if let Some(refusal) = self
-            .parent
-            .get()
+            .parent()
             .and_then(|parent| parent.lasting_refusal_of(call))
         {
             return Some(refusal);
@@ -209,19 +210,21 @@ impl StepContext {
     /// Notes that the handler has asked for a downstream key, and so may call another service
     /// without a step.
     pub(crate) fn note_key(&self, key: &str) {
-        self.has_taken_key.store(true, Ordering::Relaxed);
-        if let Some(unchosen_key) = self.unchosen_key.get() {
-            unchosen_key.note(key);
-        }
+        self.with_state(|state| {
+            state.has_taken_key = true;
+            if let Some(unchosen_key) = &mut state.unchosen_key {
+                unchosen_key.note(key);
+            }
+        });
     }
 
-    pub(crate) fn has_taken_key(&self) -> bool {
-        self.has_taken_key.load(Ordering::Relaxed)
+    pub(super) fn has_taken_key(&self) -> bool {
+        self.with_state(|state| state.has_taken_key)
     }
 
     /// Returns whether the handler itself has awaited a step or asked for a downstream key.
-    pub(crate) fn calls_others(&self) -> bool {
-        self.has_made_step.load(Ordering::Relaxed) || self.has_taken_key()
+    pub(super) fn calls_others(&self) -> bool {
+        self.with_state(|state| state.has_made_step || state.has_taken_key)
     }
 
     /// Returns whether the handler may have called another service, directly or in a `run`, or the
@@ -274,7 +277,7 @@ impl StepContext {
     /// Converts `refusal` into the error that the step returns. The attempt's first refusal is also
     /// kept, so that the engine does not commit.
     pub(super) fn refuse(&self, refusal: StepBlocked) -> HandlerError {
-        self.refused.get_or_init(|| refusal.clone());
+        self.keep_refusal(&refusal);
         if refusal.is_final {
             HandlerError::permanent(refusal)
         } else {

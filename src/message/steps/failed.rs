@@ -13,7 +13,7 @@ impl StepContext {
     pub(super) fn refusal_of_step_after_failure(&self, step: &StepName) -> Option<StepBlocked> {
         let is_made_again = self.step_states()?.has_failed(&step.text);
         if is_made_again {
-            self.parent.get()?.refusal_after_failure(step)
+            self.parent()?.refusal_after_failure(step)
         } else {
             self.refusal_after_failure(step)
         }
@@ -22,7 +22,7 @@ impl StepContext {
     /// Returns why a call may not begin, if a step of this handler or of one around it has failed
     /// (S8.1).
     pub(super) fn refusal_after_failure(&self, call: &dyn Display) -> Option<StepBlocked> {
-        self.and_parents().find_map(|step_context| {
+        self.ancestors().find_map(|step_context| {
             let mut step_states = step_context.step_states()?;
             let refusal = StepBlocked::for_now(format!(
                 "{call} was not begun, because {} has failed. {RETURN_OK}",
@@ -39,7 +39,7 @@ impl StepContext {
     /// (S4.1, S8.1). The caller checks for open steps separately.
     pub(crate) fn refusal_of_commit(&self) -> Option<StepBlocked> {
         self.refusal().or_else(|| {
-            self.and_parents().find_map(|step_context| {
+            self.ancestors().find_map(|step_context| {
                 let step_states = step_context.step_states()?;
                 match step_states.first_failed() {
                     Some(step) => Some(StepBlocked::for_now(format!(

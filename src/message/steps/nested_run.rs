@@ -9,19 +9,17 @@
 //! the context there. A `run` in a spawned task finds no handler.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::iter::successors;
-use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use futures_util::FutureExt as _;
 
-use super::{ParkedAge, StepBlocked, StepContext, StepName, labels};
-use crate::error::{Error, ErrorKind, ObstacleKind};
+use super::run_failure::{Closure, FailedRun};
+use super::{Lineage, ParkedAge, RunFailure, StepBlocked, StepContext, StepName, labels};
+use crate::error::{Error, ErrorKind};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::retention::Retention;
-use crate::runtime::mutex::locked;
 
 /// The most `run`s that can be inside each other. Each of them adds to the stack of its task, which
 /// has 2 MB on a thread of Tokio, and an overflow aborts the whole process.
@@ -37,32 +35,6 @@ struct StepCall {
     step_context: Arc<StepContext>,
     /// Whether the closure has called `run`.
     has_run: Cell<bool>,
-}
-
-/// The failed `run`s of a handler, by the id of their record. An entry is removed if a later `run`
-/// with the same key succeeds.
-pub(super) type FailedRuns = BTreeMap<String, RunFailure>;
-
-/// What a failed `run` means for the handler around it, from the least to the most severe.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum RunFailure {
-    /// The `run` may have taken effect, but no result of a step is known. The handler may commit.
-    MaybeApplied,
-    /// A step of the `run` is done, but its result is unreadable. The handler may not commit, and
-    /// no retry can help.
-    ResultLost,
-    /// The `run` has begun a step, and has ended with a permanent error (S8.2). The handler may not
-    /// commit, as after `Interrupted`. But no call is in doubt, so a permanent error of the handler
-    /// counts as permanent.
-    Permanent,
-    /// The `run` has begun a step, and no call is in doubt. But its closure has returned an error that
-    /// is not permanent, or its versions can't be ordered. This is like `Interrupted`, except that an
-    /// HTTP client gets the closure's error if that is a reply.
-    Temporary,
-    /// The `run` has failed in another way after it had begun a step (S8.2), or was cut short before it could read
-    /// the steps of an earlier attempt (S4.8). The handler may commit only after repeating the `run`
-    /// successfully.
-    Interrupted,
 }
 
 impl StepContext {
@@ -103,20 +75,12 @@ impl StepContext {
     fn current_runs(self: &Arc<Self>) -> Vec<Arc<Self>> {
         let current = CURRENT_HANDLER.try_with(Arc::clone).ok();
         let mut contexts: Vec<_> =
-            successors(current, |step_context| step_context.parent.get().cloned()).collect();
+            successors(current, |step_context| step_context.parent().cloned()).collect();
         let own = contexts
             .iter()
             .position(|step_context| Arc::ptr_eq(step_context, self));
         contexts.truncate(own.unwrap_or_default());
         contexts
-    }
-
-    /// Returns this context, followed by the contexts of the handlers around it, from the inside
-    /// out.
-    pub(super) fn and_parents(&self) -> impl Iterator<Item = &Self> {
-        successors(Some(self), |step_context| {
-            step_context.parent.get().map(Arc::as_ref)
-        })
     }
 
     /// Refuses a step that is started inside another step's call, or that belongs to the handler but
@@ -136,24 +100,20 @@ impl StepContext {
         let refusal = StepBlocked::for_now(format!("{step} was not begun: {why}"));
         // The closure of a `run` may take this error for the provider's answer, too.
         for run in runs {
-            run.refused.get_or_init(|| refusal.clone());
+            run.keep_refusal(&refusal);
         }
         Err(self.refuse(refusal))
     }
 
-    fn failed_runs(&self) -> MutexGuard<'_, FailedRuns> {
-        locked(self.failed_runs.get_or_init(Mutex::default))
-    }
-
     /// Returns the most severe failure among the `run`s of this handler.
     pub(crate) fn run_failure(&self) -> Option<RunFailure> {
-        locked(self.failed_runs.get()?).values().copied().max()
+        self.with_state(|state| state.failed_runs.values().copied().max())
     }
 
     /// Returns whether a `run` inside this handler may have written to a table or called another
     /// service.
     pub(crate) fn has_run_with_effect(&self) -> bool {
-        self.has_effective_run.load(Ordering::Relaxed) || self.run_failure().is_some()
+        self.with_state(|state| state.has_effective_run || !state.failed_runs.is_empty())
     }
 
     /// Returns whether a `run` inside this handler has failed after it had begun a step.
@@ -165,12 +125,7 @@ impl StepContext {
     pub(crate) fn has_done_step(&self) -> bool {
         !self.done().is_empty()
             || (self.has_failed_run_with_step()
-                && self.has_result_in_failed_run.load(Ordering::Relaxed))
-    }
-
-    /// Makes this HTTP client the owner of the `run`s inside the handler (I10).
-    pub(crate) fn work_for(&self, client: &str) {
-        self.client.get_or_init(|| client.to_owned());
+                && self.with_state(|state| state.has_result_in_failed_run))
     }
 
     /// Returns whether a step on which this context's handler or `run` may depend has a result. That
@@ -207,14 +162,13 @@ impl StepContext {
 /// A guard that lives as long as one call to `run`, and reports its outcome to the surrounding
 /// handlers. If the `run` is dropped after a step, none of those handlers commits (S4.7).
 pub(crate) struct OpenRun<'a> {
-    /// The context of the handler that has called `run`, if there is one in this task.
-    parent: Option<Arc<StepContext>>,
+    lineage: Lineage,
     /// The context of the `run`'s own closure. It is set once the closure starts.
     inner: OnceLock<Arc<StepContext>>,
     record_id: String,
     /// The table of the `run`'s record, if its store has one.
     table: Option<&'a str>,
-    /// The failure that is reported to `parent` on drop. Until the `run` ends, this is the failure
+    /// The failure that is reported to the handler on drop. Until the `run` ends, this is the failure
     /// of the handler's previous `run` with the same key.
     failure: Option<RunFailure>,
     /// Whether steps are turned on for this `run`.
@@ -232,7 +186,7 @@ impl<'a> OpenRun<'a> {
         has_steps: bool,
     ) -> Result<Self, StepBlocked> {
         let mut run = Self {
-            parent: CURRENT_HANDLER.try_with(Arc::clone).ok(),
+            lineage: Lineage::for_run(CURRENT_HANDLER.try_get().ok()),
             inner: OnceLock::new(),
             record_id,
             table,
@@ -241,9 +195,9 @@ impl<'a> OpenRun<'a> {
             is_open: false,
         };
         let _ = CURRENT_STEP_CALL.try_with(|call| call.has_run.set(true));
-        if let Some(parent) = &run.parent {
+        if let Some(parent) = &run.lineage.parent {
             parent.yield_if_needed().await;
-            run.failure = parent.failed_runs().remove(&run.record_id);
+            run.failure = parent.with_state(|state| state.failed_runs.remove(&run.record_id));
             // S4.9. An interrupted `run` blocks the handler's new calls. Suppose that two `run`s were
             // interrupted: each would block the retry of the other. So the retry of such a `run` is
             // blocked only by what no retry can repair.
@@ -256,7 +210,7 @@ impl<'a> OpenRun<'a> {
             let refusal = refusal.or_else(|| parent.refusal_after_failure(&"the `run`"));
             refusal.map_or(Ok(()), Err)?;
         }
-        if run.depth() > MOST_LEVELS {
+        if run.lineage.depth > MOST_LEVELS {
             return Err(StepBlocked::for_now(format!(
                 "the `run` was not begun, because at most {MOST_LEVELS} `run`s can be inside each \
                  other. Call them one after the other, for example in a loop instead of a recursion"
@@ -270,17 +224,11 @@ impl<'a> OpenRun<'a> {
         &self.record_id
     }
 
-    /// Returns the level of this `run`, which is 1 if no other `run` is around it.
-    fn depth(&self) -> u8 {
-        let around = self.parent.as_ref();
-        1 + around.map_or(0, |parent| parent.depth.load(Ordering::Relaxed))
-    }
-
     /// If a surrounding `run` reprocesses a stream record that was parked so long ago that a record
     /// with this retention may have expired, returns the age of that stream record.
-    pub(crate) fn outlasting_age(&self, retention: Retention) -> Option<&ParkedAge> {
+    pub(crate) fn outlasting_age(&self, retention: Retention) -> Option<ParkedAge> {
         self.handlers()
-            .filter_map(|step_context| step_context.parked_age.get().map(Box::as_ref))
+            .filter_map(|handler| handler.with_state(|state| state.parked_age))
             .find(|age| age.may_have_outlasted(retention))
     }
 
@@ -294,17 +242,13 @@ impl<'a> OpenRun<'a> {
         Err(Error::new(ErrorKind::Step, why))
     }
 
-    /// Returns the HTTP client for which the surrounding handler or `run` works, if there is one.
-    pub(crate) fn client(&self) -> Option<&str> {
-        self.parent.as_ref()?.client.get().map(String::as_str)
+    /// Returns the lineage for the `run`'s attempt.
+    pub(crate) fn lineage(&self) -> Lineage {
+        self.lineage.clone()
     }
 
-    /// Notes the context of the `run`'s closure, and links it to the surrounding handler.
-    pub(crate) fn works_with(&self, inner: &Arc<StepContext>) {
-        if let Some(parent) = &self.parent {
-            inner.parent.get_or_init(|| Arc::clone(parent));
-        }
-        inner.depth.store(self.depth(), Ordering::Relaxed);
+    /// Notes the context of the `run`'s closure, once that closure starts.
+    pub(crate) fn attach(&self, inner: &Arc<StepContext>) {
         self.inner.get_or_init(|| Arc::clone(inner));
     }
 
@@ -319,16 +263,12 @@ impl<'a> OpenRun<'a> {
         }
         self.failure = error.and_then(|error| self.failure_after(error));
         self.is_open = false;
-        for step_context in self.handlers().filter(|_| error.is_none()) {
-            step_context
-                .has_effective_run
-                .store(true, Ordering::Relaxed);
-        }
         let has_result = error.is_some() && self.inner.get().is_some_and(|run| run.has_done_step());
-        for step_context in self.handlers().filter(|_| has_result) {
-            step_context
-                .has_result_in_failed_run
-                .store(true, Ordering::Relaxed);
+        for handler in self.handlers() {
+            handler.with_state(|state| {
+                state.has_effective_run |= error.is_none();
+                state.has_result_in_failed_run |= has_result;
+            });
         }
         // S12. The `run` is reached if it is done, or is not this handler's to finish, or if its
         // failure now forbids the commit by itself.
@@ -339,7 +279,7 @@ impl<'a> OpenRun<'a> {
                     ErrorKind::UnreadableResult | ErrorKind::OtherOwner
                 )
             });
-        if let Some(parent) = self.parent.as_ref().filter(|_| is_reached) {
+        if is_reached && let Some(parent) = &self.lineage.parent {
             parent.reach_run(self.table, &self.record_id);
             if error.is_none() {
                 parent.complete_run(self.table, &self.record_id);
@@ -347,66 +287,25 @@ impl<'a> OpenRun<'a> {
         }
     }
 
-    /// Returns what this error of the `run` means for the handler. `None` means that the `run` has
-    /// left nothing behind that the handler has to account for.
     fn failure_after(&self, error: &Error) -> Option<RunFailure> {
-        use ErrorKind::{Deadline, InProgress, LeaseLost, Step, Store, Unknown};
-        let kind = error.kind();
-        // The record is completed, and only its stored result can't be decoded. So earlier failures
-        // under this key no longer matter.
-        if kind == ErrorKind::UnreadableResult {
-            return Some(RunFailure::MaybeApplied);
-        }
-        let inner = self.inner.get();
-        // I10. The steps in the record are another owner's, and none of this handler's concern.
-        if kind == ErrorKind::OtherOwner && inner.is_none() {
-            return self.failure;
-        }
-        let has_lost_result = |inner: &Arc<StepContext>| {
-            inner.has_result() && inner.refusal().is_some_and(|refusal| refusal.is_final)
+        let closure = self.inner.get().map(|inner| Closure {
+            has_step: inner.has_result() || inner.has_begun_step(),
+            has_lost_result: inner.has_result()
+                && inner.refusal().is_some_and(|refusal| refusal.is_final),
+            has_failed_run: inner.run_failure().is_some(),
+        });
+        let run = FailedRun {
+            kind: error.kind(),
+            obstacle: error.obstacle().map(|obstacle| obstacle.kind),
+            steps: error.steps(),
+            closure,
+            earlier: self.failure,
+            follows_another: self.follows_another(),
+            handler_has_steps: self
+                .handlers()
+                .any(|handler| handler.step_states().is_some()),
         };
-        if self.failure == Some(RunFailure::ResultLost) || inner.is_some_and(has_lost_result) {
-            return Some(RunFailure::ResultLost);
-        }
-        let is_cut_short = matches!(
-            kind,
-            Store | Unknown | InProgress | LeaseLost | Deadline | Step
-        );
-        // `inner` is absent if the closure never started, as when the claim has failed. Only the
-        // record and the earlier attempts can then tell whether a step was made.
-        let has_step = match inner {
-            Some(inner) => inner.has_result() || inner.has_begun_step(),
-            None if is_cut_short => error.steps().has_met_results || self.follows_another(),
-            // The record's steps belong to another payload. That stops only a handler with steps,
-            // whose next step could be a second charge.
-            None => {
-                let has_steps = |handler: &Arc<StepContext>| handler.step_states().is_some();
-                error.steps().has_met_results && self.handlers().any(has_steps)
-            }
-        };
-        if has_step || self.failure > Some(RunFailure::MaybeApplied) {
-            let has_met = |kind| {
-                error
-                    .obstacle()
-                    .is_some_and(|obstacle| obstacle.kind == kind)
-            };
-            let is_temporary = (kind == ErrorKind::Handler && !error.steps().has_call_in_doubt())
-                || has_met(ObstacleKind::UnorderedVersions);
-            return Some(
-                if kind == ErrorKind::PermanentHandler || has_met(ObstacleKind::FinalGuard) {
-                    RunFailure::Permanent
-                } else if is_temporary {
-                    RunFailure::Temporary
-                } else {
-                    RunFailure::Interrupted
-                },
-            );
-        }
-        let is_unsure = is_cut_short
-            || error.steps().has_met_results
-            || inner.is_some_and(|inner| inner.run_failure().is_some());
-        self.failure
-            .max(is_unsure.then_some(RunFailure::MaybeApplied))
+        run.failure()
     }
 
     /// Returns whether an earlier attempt may have made a step in this `run`.
@@ -416,18 +315,14 @@ impl<'a> OpenRun<'a> {
     }
 
     fn handlers(&self) -> impl Iterator<Item = &Arc<StepContext>> {
-        successors(self.parent.as_ref(), |step_context| {
-            step_context.parent.get()
-        })
+        self.lineage.handlers()
     }
 
     /// Forbids all surrounding handlers to commit or to begin another call.
     pub(crate) fn refuse_handlers(&self, why: &str) {
-        for step_context in self.handlers() {
-            step_context.refused.get_or_init(|| StepBlocked {
-                why: why.to_owned(),
-                is_final: false,
-            });
+        let refusal = StepBlocked::for_now(why.to_owned());
+        for handler in self.handlers() {
+            handler.keep_refusal(&refusal);
         }
     }
 }
@@ -441,22 +336,23 @@ impl Drop for OpenRun<'_> {
             one may have taken effect. Always await each `run` to its end: use `join!` instead of \
             `try_join!`, and put timeouts inside steps";
         let inner = self.inner.get();
-        let has_called = inner.is_some_and(|inner| inner.calls_others());
-        for step_context in self.handlers().filter(|_| has_called) {
-            step_context
-                .has_effective_run
-                .store(true, Ordering::Relaxed);
+        if inner.is_some_and(|inner| inner.calls_others()) {
+            for handler in self.handlers() {
+                handler.with_state(|state| state.has_effective_run = true);
+            }
         }
         // A `run` that is dropped after its closure has started may already have sent its commit.
         let dropped = (self.is_open && inner.is_some()).then_some(RunFailure::MaybeApplied);
-        if let Some((parent, failure)) = self.parent.as_ref().zip(self.failure.max(dropped)) {
-            parent.failed_runs().insert(self.record_id.clone(), failure);
+        if let Some((parent, failure)) = self.lineage.parent.as_ref().zip(self.failure.max(dropped))
+        {
+            parent.with_state(|state| state.failed_runs.insert(self.record_id.clone(), failure));
         }
         if !self.is_open {
             return;
         }
-        let has_step = inner
-            .is_some_and(|inner| inner.has_made_step.load(Ordering::Relaxed) || inner.has_result());
+        let has_step = inner.is_some_and(|inner| {
+            inner.with_state(|state| state.has_made_step) || inner.has_result()
+        });
         if has_step {
             self.refuse_handlers(DROPPED);
         }

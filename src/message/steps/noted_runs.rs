@@ -84,7 +84,7 @@ impl StepContext {
     /// earlier step has done so. That record has to name `step` already. The error is the reason
     /// for refusing that step.
     pub(super) async fn note_run(&self, step: &StepName) -> Result<(), &'static str> {
-        let (Some(own), Some(parent)) = (self.steps(), self.parent.get()) else {
+        let (Some(own), Some(parent)) = (self.steps(), self.parent()) else {
             return Ok(());
         };
         let record = &own.record;
@@ -140,7 +140,7 @@ impl StepContext {
 
     /// Returns the steps of this handler and of those around it, if their records are in `table`.
     fn steps_in(&self, table: Option<&str>) -> impl Iterator<Item = &RecordedSteps> {
-        let recorded = self.and_parents().filter_map(Self::steps);
+        let recorded = self.ancestors().filter_map(Self::steps);
         recorded.filter(move |steps| steps.record.table.as_deref() == table)
     }
 }

@@ -15,7 +15,7 @@ impl StepContext {
         let run_failure = self.run_failure();
         // The handler may have got an error of the crate in place of a provider's answer. It has not if
         // the closure of a `run` has only returned an error of its own.
-        let refused = match (self.refused.get(), run_failure) {
+        let refused = match (self.refused_step(), run_failure) {
             (Some(refusal), _) => Some(refusal.duration()),
             (None, Some(RunFailure::ResultLost)) => Some(Refused::ResultLost),
             (None, Some(RunFailure::Interrupted)) => Some(Refused::ForNow),
@@ -53,6 +53,6 @@ impl StepContext {
 
     /// Returns whether nothing forbids the commit but `run`s that have ended with a permanent error.
     pub(crate) fn is_blocked_only_by_permanent_runs(&self) -> bool {
-        self.run_failure() == Some(RunFailure::Permanent) && self.refused.get().is_none()
+        self.run_failure() == Some(RunFailure::Permanent) && self.refused_step().is_none()
     }
 }

@@ -15,6 +15,7 @@ const FORMER_DEFAULT: Retention = Retention::days(28);
 const MARGIN: Retention = Retention::days(1);
 
 /// How long ago the stream record that a `run` reprocesses was parked.
+#[derive(Clone, Copy)]
 pub(crate) struct ParkedAge {
     /// The age, which is unknown for a record without a parked mark.
     pub(crate) seconds: Option<u64>,
@@ -51,6 +52,6 @@ impl ParkedAge {
 impl StepContext {
     /// Notes that this is the context of a `run` that reprocesses a parked stream record.
     pub(crate) fn reprocess(&self, age: ParkedAge) {
-        self.parked_age.get_or_init(|| Box::new(age));
+        self.with_state(|state| state.parked_age = Some(age));
     }
 }

@@ -6,7 +6,6 @@
 
 use std::panic::Location;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -70,7 +69,7 @@ impl OpenStep {
         Fut: Future<Output = Result<T, E>>,
     {
         let (step_context, name) = (&self.step_context, &self.name);
-        step_context.has_made_step.store(true, Ordering::Relaxed);
+        step_context.with_state(|state| state.has_made_step = true);
         step_context.refuse_if_nested(name)?;
         step_context.yield_if_needed().await;
         let not_begun = |why: &str| {

@@ -6,10 +6,8 @@
 
 use std::collections::HashSet;
 use std::fmt;
-use std::sync::Mutex;
 
 use super::StepContext;
-use crate::runtime::mutex::locked;
 
 /// The length of a downstream key.
 const KEY_BYTES: usize = 64;
@@ -40,33 +38,19 @@ impl fmt::Display for KeyAdvice {
 /// The downstream keys of a message whose service reads a queue and has no chosen key.
 pub(super) struct UnchosenKey {
     advice: &'static KeyAdvice,
-    downstream_keys: Mutex<HashSet<String>>,
+    downstream_keys: HashSet<String>,
 }
 
 impl UnchosenKey {
-    pub(super) fn note(&self, downstream_key: &str) {
-        locked(&self.downstream_keys).insert(downstream_key.to_owned());
-    }
-}
-
-impl StepContext {
-    /// Notes that a redrive by SQS changes the downstream keys of this handler, although the user has
-    /// not chosen that.
-    #[cfg(feature = "sqs")]
-    pub(crate) fn lack_chosen_key(&self, advice: &'static KeyAdvice) {
-        self.unchosen_key.get_or_init(|| UnchosenKey {
-            advice,
-            downstream_keys: Mutex::default(),
-        });
+    pub(super) fn note(&mut self, downstream_key: &str) {
+        self.downstream_keys.insert(downstream_key.to_owned());
     }
 
-    /// Returns why a `run` may not have this key, if the key contains such a downstream key.
-    pub(super) fn refusal_of_key(&self, key: &str) -> Option<String> {
-        let UnchosenKey {
+    fn refusal(&self, key: &str) -> Option<String> {
+        let Self {
             advice,
             downstream_keys,
-        } = self.unchosen_key.get()?;
-        let downstream_keys = locked(downstream_keys);
+        } = self;
         let mut parts = (0..key.len()).filter_map(|start| key.get(start..start + KEY_BYTES));
         parts.any(|part| downstream_keys.contains(part)).then(|| {
             format!(
@@ -75,5 +59,23 @@ impl StepContext {
                  again. {advice}"
             )
         })
+    }
+}
+
+impl StepContext {
+    /// Notes that a redrive by SQS changes the downstream keys of this handler, although the user has
+    /// not chosen that.
+    #[cfg(feature = "sqs")]
+    pub(crate) fn lack_chosen_key(&self, advice: &'static KeyAdvice) {
+        let unchosen_key = UnchosenKey {
+            advice,
+            downstream_keys: HashSet::new(),
+        };
+        self.with_state(|state| state.unchosen_key = Some(unchosen_key));
+    }
+
+    /// Returns why a `run` may not have this key, if the key contains such a downstream key.
+    pub(super) fn refusal_of_key(&self, key: &str) -> Option<String> {
+        self.with_state(|state| state.unchosen_key.as_ref()?.refusal(key))
     }
 }

@@ -48,7 +48,7 @@ impl StepContext {
             return Ok(());
         }
         for step_context in self
-            .and_parents()
+            .ancestors()
             .filter(|step_context| !step_context.unreached_named_steps().is_empty())
         {
             // A task that the handler has just spawned may be about to reach a named step, so let
@@ -188,7 +188,7 @@ impl StepContext {
     /// returned successfully.
     #[cfg(feature = "streams")]
     pub(crate) fn stuck_step(&self, has_succeeded: bool) -> Option<StepBlocked> {
-        let refusal = self.overdue_step().cloned();
+        let refusal = self.overdue_step();
         refusal.or_else(|| self.waited_in_vain()).or_else(|| {
             let mut unreached = self.unreached_named_steps();
             unreached.extend(self.steps_of_unreached_runs());

@@ -55,8 +55,10 @@ impl StepContext {
              no harm, deploy a longer window with `repeat_within`. More: \
              docs/steps.md#when-a-call-is-repeated"
         ));
-        for step_context in self.and_parents() {
-            step_context.overdue.get_or_init(|| refusal.clone());
+        for step_context in self.ancestors() {
+            step_context.with_state(|state| {
+                state.overdue.get_or_insert_with(|| refusal.clone());
+            });
         }
         let error = self.refuse(refusal);
         steps.step_states().fail(step, &error);
@@ -64,8 +66,8 @@ impl StepContext {
     }
 
     /// Returns the error of the first overdue step of this handler, or of a `run` inside it.
-    pub(crate) fn overdue_step(&self) -> Option<&StepBlocked> {
-        self.overdue.get()
+    pub(crate) fn overdue_step(&self) -> Option<StepBlocked> {
+        self.with_state(|state| state.overdue.clone())
     }
 }
 

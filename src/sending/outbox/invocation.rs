@@ -31,12 +31,6 @@ const MOST_KEPT_BYTES: usize = 32 * 1024 * 1024;
 /// minutes, and one slow answer must not leave all its later messages to the relay.
 const SKIPPED_FOR: Duration = Duration::from_secs(10);
 
-tokio::task_local! {
-    /// Where an `Idempotency::run` inside a handler leaves its rows: with those of the batch, HTTP
-    /// request or outer `run` that called the handler.
-    static ENCLOSING: Rows;
-}
-
 /// The rows that a batch, an HTTP request or an `Idempotency::run` has committed and not yet sent,
 /// in the order of their commits. A row is the outbox's item with the outgoing messages of one
 /// transaction. This includes the rows of each `run` inside its handlers.
@@ -46,14 +40,6 @@ pub(crate) struct Rows(Arc<Mutex<Committed>>);
 impl Rows {
     fn lock(&self) -> MutexGuard<'_, Committed> {
         locked(&self.0)
-    }
-
-    /// Runs a handler, and collects the rows that any `Idempotency::run` inside it commits.
-    pub(crate) fn collect<F: Future>(
-        &self,
-        handler: F,
-    ) -> impl Future<Output = F::Output> + use<F> {
-        ENCLOSING.scope(self.clone(), handler)
     }
 
     pub(crate) fn push(&self, outbox: &Outbox, row: Row) {
@@ -70,32 +56,27 @@ impl Rows {
         LONGEST_FLUSH.min(TIME_TO_START + committed.concurrent.max(committed.longest_group))
     }
 
-    /// Sends the messages of these rows, until the time is up.
-    pub(crate) async fn flush(&self, deadlines: Deadlines, clock: &dyn Clock) {
-        let rows = self.take();
-        if !rows.is_empty() {
-            Outbox::flush_all(rows, deadlines, clock).await;
-        }
-    }
-
-    /// Takes the rows that the caller has to send now, grouped by outbox.
-    ///
-    /// If the caller is an `Idempotency::run` inside a handler, the result is empty. The rows then
-    /// move to the enclosing batch, request or `run`, which sends them when it ends.
-    fn take(&self) -> Vec<(Outbox, Vec<Row>)> {
-        let committed = std::mem::take(&mut *self.lock());
+    /// Sends the messages of these rows, until the time is up. Inside a handler, the rows move to those
+    /// of the `enclosing` batch, request or `run` instead, which sends them when it ends.
+    pub(crate) async fn flush(
+        &self,
+        enclosing: Option<&Self>,
+        deadlines: Deadlines,
+        clock: &dyn Clock,
+    ) {
+        let Committed { rows, left_out, .. } = std::mem::take(&mut *self.lock());
         warn_of_left(
-            committed.left_out,
+            left_out,
             "the batch sends more than 32 MB; use smaller batches",
         );
-        let mut all = committed.rows;
-        if let Ok(enclosing) = ENCLOSING.try_get() {
-            for (outbox, rows) in all.drain(..) {
+        if let Some(enclosing) = enclosing {
+            for (outbox, rows) in rows {
                 rows.into_iter()
                     .for_each(|row| enclosing.push(&outbox, row));
             }
+        } else if !rows.is_empty() {
+            Outbox::flush_all(rows, deadlines, clock).await;
         }
-        all
     }
 }
 

@@ -21,6 +21,7 @@ use super::admission::Admission;
 use super::locks::KeyLocks;
 use crate::engine::{Deadlines, GroupDriver, Groups, ItemLocks, RerunQueues};
 use crate::error::Error;
+use crate::idempotency::Enclosing;
 use crate::report::{NotStarted, Outcome, Reason, Report};
 use crate::runtime::fairness::Shares;
 use crate::runtime::mutex::locked;
@@ -29,6 +30,8 @@ use crate::sending::outbox::Rows;
 /// The state that the messages of one invocation share.
 pub(crate) struct Invocation {
     pub(super) deadlines: Deadlines,
+    /// The worker, or the handler that has called this service.
+    pub(super) enclosing: Enclosing,
     /// The X-Ray header that Lambda has given the invocation.
     pub(super) trace_header: Option<String>,
     pub(super) admission: Admission,
@@ -71,6 +74,7 @@ impl Invocation {
     pub(crate) fn new(context: &Context, deadlines: Deadlines, groups: Option<Groups>) -> Self {
         Self {
             deadlines,
+            enclosing: Enclosing::current(),
             trace_header: context.xray_trace_id.clone(),
             admission: Admission::new(deadlines),
             key_locks: KeyLocks::default(),

@@ -3,7 +3,7 @@
 use std::future::ready;
 
 use super::adapter::Circumstances;
-use crate::engine::{AttemptReport, Coordination, Protection};
+use crate::engine::{AttemptReport, Protection, Surroundings};
 use crate::error::Error;
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::machine::Mode;
@@ -102,7 +102,7 @@ impl Circumstances<'_> {
             protection,
             self.deadlines,
             engine.clock.now(),
-            Coordination::default(),
+            Surroundings::default(),
             |_| ready(Ok(write_set)),
         );
         (id, saving.await)

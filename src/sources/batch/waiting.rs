@@ -7,9 +7,7 @@
 use std::time::Duration;
 
 use super::adapter::{Adapter, Again};
-use super::invocation::Invocation;
-use super::processor::Processor;
-use super::slots::Slots;
+use super::processor::{MessageContext, Processor};
 use crate::engine::{AttemptReport, ClaimWait, KeyAfterWait, Protection, left};
 use crate::protocol::verdict::Retry;
 
@@ -25,9 +23,11 @@ impl<D: Adapter> Processor<D> {
         retry: Retry,
         kept: &D::Kept,
         protection: &Protection,
-        slots: &Slots,
-        invocation: &Invocation,
+        context: &MessageContext<'_>,
     ) -> AttemptReport {
+        let MessageContext {
+            invocation, slots, ..
+        } = context;
         let (engine, deadlines) = (&self.idempotency.shared().engine, invocation.deadlines);
         // A function with Lambda's default timeout never has 3 seconds left.
         let least_time = LEAST_TIME.min(left(deadlines.deadline, self.now()) / 2);
@@ -49,7 +49,7 @@ impl<D: Adapter> Processor<D> {
             }
             let next = match self.adapter.restore(kept, Again::AfterWait) {
                 Ok(message) => {
-                    self.attempt_with_reruns(message, kept, &protection, now, slots, invocation)
+                    self.attempt_with_reruns(message, kept, &protection, now, context)
                         .await
                 }
                 Err(error) => AttemptReport::without_requests(Err(error)),

@@ -28,8 +28,8 @@ use super::source::{HttpRequest, RequestParts};
 use super::{context, problem, rejection};
 use crate::engine::{self, Deadlines, WorkError};
 use crate::error::{Error, ErrorKind, ForeignSteps, RecordError};
-use crate::idempotency::KeyOrUnprotected;
-use crate::message::steps::{StepContext, StepStorage};
+use crate::idempotency::{Enclosing, KeyOrUnprotected};
+use crate::message::steps::{Lineage, StepContext, StepStorage};
 use crate::message::{Attempt, HandlerError, Message, SourceKind};
 use crate::report::{Outcome, Report};
 use crate::transaction::{Prepared, Transaction, TransactionError};
@@ -149,26 +149,34 @@ impl<T: Send + 'static> HttpService<T> {
                 };
             }
         };
-        let x_ray = context::x_ray(&parts);
+        let mut enclosing = Enclosing::current();
+        if let Some(x_ray) = context::x_ray(&parts) {
+            enclosing.x_ray = Some(x_ray.into());
+        }
+        let lineage = Lineage::for_request(binding.client.as_deref());
         let has_key = matches!(subject, KeyOrUnprotected::Key { .. });
         let replies = OnceLock::new();
         let handler = |mut attempt: Attempt| {
-            if let Some(client) = &binding.client {
-                attempt.step_context.work_for(client);
-            }
             if is_preflight(&parts) {
-                attempt.step_context =
-                    StepContext::new(StepStorage::Off(NO_EFFECT_IN_PREFLIGHT), false);
+                attempt.step_context = StepContext::new(
+                    StepStorage::Off(NO_EFFECT_IN_PREFLIGHT),
+                    false,
+                    Lineage::default(),
+                );
             }
             let message = Message::for_attempt(body, RequestParts::from(parts), attempt);
             self.call_handler(message, &binding, &replies, has_key)
                 .boxed()
         };
         let source = Some(SourceKind::Http);
-        let run = self
-            .idempotency
-            .run_once(source, subject, None, deadlines, Box::new(handler));
-        let run = crate::trace::with_x_ray(x_ray, run);
+        let run = self.idempotency.run_once(
+            source,
+            subject,
+            enclosing,
+            lineage,
+            deadlines,
+            Box::new(handler),
+        );
         let (ended, span) = run.await;
         span.in_scope(|| self.reply_from_report(ended.report, replies.into_inner(), &binding))
     }

@@ -23,7 +23,7 @@ use tracing::Span;
 
 use super::large_payload::{LARGEST_PAYLOAD_BYTES, split_payload};
 use super::payload::{HEADERS, PAYLOAD, text_of};
-use crate::engine::{self, AttemptReport, Coordination, Protection, Success};
+use crate::engine::{self, AttemptReport, Protection, Success, Surroundings};
 use crate::error::{Error, ErrorKind, Progress};
 use crate::idempotency::{Hints, KeyOrUnprotected, ParkedMark, Shared};
 use crate::json;
@@ -382,7 +382,7 @@ async fn attempt_again(
         Some(identity) => protection_of(identity, shared),
         None => circumstances.protection.clone(),
     };
-    let (engine, alone) = (&shared.engine, Coordination::default());
+    let (engine, alone) = (&shared.engine, Surroundings::default());
     let (now, handler) = (engine.clock.now(), |attempt| ready(Ok(write_set(attempt))));
     engine
         .attempt(protection, deadlines, now, alone, handler)

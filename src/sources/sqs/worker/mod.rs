@@ -30,8 +30,9 @@ use self::queue::Queue;
 use self::stop::{Stop, termination};
 use super::SqsService;
 use crate::error::{Error, ErrorKind};
+use crate::idempotency::Enclosing;
 use crate::runtime::clock::Clock;
-use crate::runtime::host::in_worker;
+use crate::runtime::host::Host;
 #[cfg(feature = "outbox")]
 use crate::sending::outbox::Outbox;
 
@@ -233,7 +234,11 @@ impl<B: Send + 'static> Worker<B> {
         };
         let poller = Arc::new(Poller::new(batches, self.give_up_after));
         for _ in 0..self.pollers {
-            tasks.spawn(in_worker(Arc::clone(&poller).run()));
+            let enclosing = Enclosing {
+                host: Host::Worker,
+                ..Enclosing::default()
+            };
+            tasks.spawn(enclosing.around(Arc::clone(&poller).run()));
         }
         Ok(tasks)
     }
