@@ -18,7 +18,7 @@ use crate::error::{Error, ErrorKind, ForeignSteps, RecordError};
 use crate::json;
 use crate::message::Attempt;
 use crate::message::steps::{OpenRun, ParkedAge, StepContext};
-use crate::protocol::fingerprint::{Fingerprint, of_body};
+use crate::protocol::fingerprint::Fingerprint;
 use crate::protocol::hash::sha256_of;
 use crate::protocol::record::Moment;
 use crate::protocol::record_id::{Namespace, REDRIVE, RecordKey};
@@ -94,7 +94,9 @@ impl Redrive {
             String::from_utf8(bytes).unwrap_or_else(|error| sha256_of(error.as_bytes()))
         });
         let texts = [json].into_iter().chain(held.as_deref());
-        let payload = texts.map(|text| of_body(None, text)).collect();
+        let payload = texts
+            .map(|text| Fingerprint::from_body(None, text))
+            .collect();
         Self { payload, ..self }
     }
 

@@ -124,19 +124,17 @@ impl Shared {
         !self.is_disabled && self.needs_keys()
     }
 
-    /// Returns whether the records are kept for long enough to compare payloads by default.
-    /// Otherwise a harmless repeat could fail until its record has expired, and then take effect
-    /// again.
-    #[cfg(feature = "sqs")]
-    pub(crate) fn may_compare(&self) -> bool {
-        self.keeps_records() && self.retention >= Retention::OF_QUEUE
+    /// Returns the retention of a message's record, or `None` if no records are kept.
+    #[cfg(any(feature = "sqs", feature = "streams"))]
+    pub(crate) fn kept_retention(&self) -> Option<Retention> {
+        self.keeps_records().then_some(self.retention)
     }
 
     /// Fails if only a short retention turns the default comparison off. A user who has called
     /// `fingerprint_except` expects all other fields to be compared.
     #[cfg(feature = "sqs")]
     pub(crate) fn require_retention_to_compare(&self) -> Result<(), Error> {
-        if self.may_compare() || !self.keeps_records() {
+        if self.retention >= Retention::OF_QUEUE || !self.keeps_records() {
             return Ok(());
         }
         Err(Error::new(

@@ -6,6 +6,7 @@
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
 use crate::message::{Attribute, Delivery};
+use crate::protocol::fingerprint::Wrapper;
 
 /// The JSON object in which SNS or EventBridge wraps your message before it reaches the queue.
 ///
@@ -50,15 +51,13 @@ pub enum Envelope {
 }
 
 impl Envelope {
-    /// Returns the name of this setting, which is stored as part of a fingerprint to show from
-    /// which envelope the payload was taken. Existing records hold these names, so they must never
-    /// change.
-    pub(crate) fn scheme(self) -> Option<&'static str> {
+    /// Returns what a fingerprint notes as taken off the payload.
+    pub(crate) fn wrapper(self) -> Option<Wrapper> {
         match self {
             Self::None => None,
-            Self::Sns => Some("sns"),
-            Self::EventBridge => Some("event-bridge"),
-            Self::Detect => Some("detect"),
+            Self::Sns => Some(Wrapper::Sns),
+            Self::EventBridge => Some(Wrapper::EventBridge),
+            Self::Detect => Some(Wrapper::Detected),
         }
     }
 

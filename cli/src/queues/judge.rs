@@ -544,7 +544,7 @@ impl Judge {
 }
 
 fn is_default(stored: &Fingerprint) -> bool {
-    stored.hashes_of_default().is_some()
+    stored.default_hashes().is_some()
 }
 
 /// Returns the options with which the command makes a fingerprint in the same way.

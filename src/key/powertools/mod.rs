@@ -157,7 +157,7 @@ impl Prefix {
         let exact = self
             .dialect
             .rounds(&value)
-            .then(|| Fingerprint::of_json(&Scheme::new(&["key"]), json));
+            .then(|| Fingerprint::from_json(Scheme::ExactKey, json));
         let exact = exact.and_then(Result::ok);
         let hash = self.dialect.hash(value).map_err(unusable)?;
         Ok(RecordKey::Shared(format!("{}#{hash}", self.text), exact))

@@ -5,19 +5,12 @@
 //! completed message must not fail then. So the fingerprint has two hashes, one of the body's bytes
 //! and one of what was read, and it is enough that either matches.
 
-use super::{Fingerprint, FingerprintOf, Scheme};
+use super::text::Form;
+use super::{ChosenPart, Fingerprint};
 use crate::error::{Compared, Error, ErrorKind};
 use crate::json::{self, Pointer};
 use crate::protocol::hash::sha256_hex;
-
-/// The scheme of the default fingerprint, after the version.
-pub(super) const READ: &str = "read";
-
-/// What follows `READ` in the scheme if the fingerprint covers EventBridge's `detail-type`.
-const DETAIL_TYPE: &str = "detail-type";
-
-/// The length of each of the two hashes in hexadecimal digits, which makes 128 bits.
-const DIGITS: usize = 32;
+use crate::protocol::retention::Retention;
 
 /// What a service compares if a message has the key of an earlier one.
 #[derive(Clone)]
@@ -27,7 +20,7 @@ pub(crate) enum Comparison {
         except: Vec<Pointer>,
     },
     /// What the user has chosen with `fingerprint_body` or `fingerprint_at`.
-    Chosen(FingerprintOf),
+    Chosen(ChosenPart),
     Off,
 }
 
@@ -38,6 +31,27 @@ impl Default for Comparison {
 }
 
 impl Comparison {
+    /// Returns what a source really compares of a message. `retention` is that of its record, or `None`
+    /// if no record is kept.
+    ///
+    /// The default comparison needs a key from the producer, because an id of AWS never comes with two
+    /// bodies. It also needs a record that outlasts the retries of a mismatch. Otherwise a harmless repeat
+    /// could fail until its record has expired, and then take effect again. A stream does not retry a
+    /// mismatch with a completed key, so any retention is long enough there.
+    pub(crate) fn in_effect(
+        &self,
+        retention: Option<Retention>,
+        is_from_stream: bool,
+        has_producer_key: bool,
+    ) -> &Self {
+        let outlasts_retries =
+            retention.is_some_and(|retention| is_from_stream || retention >= Retention::OF_QUEUE);
+        match self {
+            Self::Read { .. } if !(has_producer_key && outlasts_retries) => &Self::Off,
+            _ => self,
+        }
+    }
+
     /// Returns whether `fingerprint_except` is in effect.
     #[cfg(feature = "sqs")]
     pub(crate) fn has_exceptions(&self) -> bool {
@@ -50,7 +64,7 @@ impl Comparison {
             Self::Chosen(part) => Some(part.clone()),
             Self::Read { .. } | Self::Off => None,
         };
-        FingerprintOf::add(&mut chosen, pointer)?;
+        ChosenPart::add(&mut chosen, pointer)?;
         *self = chosen.map_or(Self::Off, Self::Chosen);
         Ok(())
     }
@@ -115,58 +129,60 @@ impl<'a> ReadPayload<'a> {
         let detail_type = self.detail_type.unwrap_or_default();
         let exact_key = self.exact_key.map_or("", Fingerprint::as_str);
         let hash = |kind, text| sha256_hex(&[kind, detail_type, exact_key, text]);
-        let of_bytes = hash("bytes", body);
-        let of_read = match json::canonical_without(body, left_out) {
+        let bytes_hash = hash("bytes", body);
+        let read_hash = match json::canonical_without(body, left_out) {
             Ok(read) => hash("json", &read),
             Err(_) => hash("text", body),
         };
         // A producer may send one copy through EventBridge and another straight to the queue. Only
         // the first has a `detail-type`, so the two get different schemes and are not compared.
-        let Scheme(scheme) = match self.detail_type {
-            Some(_) => Scheme::new(&[READ, DETAIL_TYPE]),
-            None => Scheme::new(&[READ]),
+        let form = match self.detail_type {
+            Some(_) => Form::WithDetailType,
+            None => Form::Body,
         };
-        Fingerprint::new(format!("{scheme}:{of_bytes:.DIGITS$}{of_read:.DIGITS$}"))
+        Fingerprint::from_hashes(form, [&bytes_hash, &read_hash])
     }
 }
 
 impl Fingerprint {
-    /// Returns the two hashes of a default fingerprint: that of the body's bytes, and that of what
-    /// the handler's type has read. Returns `None` for any other fingerprint.
-    pub fn hashes_of_default(&self) -> Option<[&str; 2]> {
-        let (scheme, hashes) = self.as_str().rsplit_once(':')?;
-        let is_default = scheme.split(':').nth(1) == Some(READ) && hashes.len() == 2 * DIGITS;
-        let (of_bytes, of_read) = hashes.split_at_checked(DIGITS)?;
-        is_default.then_some([of_bytes, of_read])
-    }
-
     /// Returns which comparison has found a mismatch for an attempt with the fingerprint `own`.
     pub(crate) fn comparison(own: Option<&Self>) -> Compared {
-        match own.and_then(Self::hashes_of_default) {
+        match own.and_then(Self::default_hashes) {
             Some(_) => Compared::ByDefault,
             None => Compared::ByChoice,
         }
     }
 
-    pub(super) fn covers_detail_type(&self) -> bool {
-        self.scheme().split(':').skip(1).eq([READ, DETAIL_TYPE])
+    /// Returns a stand-in for this default fingerprint, if the handler's type is unknown. It matches
+    /// `stored` only if the hashes of the bytes are equal. Returns `None` unless both are default
+    /// fingerprints.
+    #[cfg(feature = "sqs")]
+    pub(crate) fn by_bytes(&self, stored: &Self) -> Option<Self> {
+        let [stored_bytes, _] = stored.default_hashes()?;
+        let [bytes, _] = self.default_hashes()?;
+        Some(if bytes == stored_bytes && self.has_same_scheme(stored) {
+            stored.clone()
+        } else {
+            // What the type reads is unknown, so the hash of the bytes also takes the second place.
+            self.with_hashes([bytes, bytes])
+        })
     }
 
     /// Returns the hashes of a default fingerprint, followed by the hash of what was read in its
     /// earlier form, if it has one. A stored fingerprint matches if it has any of them.
     pub(crate) fn matching_hashes(&self) -> impl Iterator<Item = &str> {
-        let earlier = self.earlier().and_then(Self::hashes_of_default);
-        let own = self.hashes_of_default().into_iter().flatten();
-        own.chain(earlier.map(|[_, of_read]| of_read))
+        let earlier = self.earlier().and_then(Self::default_hashes);
+        let own = self.default_hashes().into_iter().flatten();
+        own.chain(earlier.map(|[_, read]| read))
     }
 
     /// Returns whether both are default fingerprints, and one of them has a hash that matches the other.
     pub(crate) fn shares_a_hash_with(&self, other: &Self) -> bool {
-        let has_hash_of = |stored: &Self, own: &Self| {
-            let hashes = stored.hashes_of_default();
+        let has_hash_from = |stored: &Self, own: &Self| {
+            let hashes = stored.default_hashes();
             hashes.is_some_and(|hashes| own.matching_hashes().any(|hash| hashes.contains(&hash)))
         };
-        has_hash_of(self, other) || has_hash_of(other, self)
+        has_hash_from(self, other) || has_hash_from(other, self)
     }
 }
 
@@ -174,30 +190,28 @@ impl Fingerprint {
 #[cfg(feature = "event")]
 impl Fingerprint {
     /// Gives the fingerprint a scheme of its own, for a payload that has another form than a body.
-    pub(crate) fn in_form(self, form: &[&str]) -> Self {
-        let Some([of_bytes, of_read]) = self.hashes_of_default() else {
-            return self;
-        };
-        let Scheme(scheme) = Scheme::new(&[&[READ], form].concat());
-        Self::new(format!("{scheme}:{of_bytes}{of_read}"))
+    pub(crate) fn in_form(self, form: Form) -> Self {
+        match self.default_hashes() {
+            Some(hashes) => Self::from_hashes(form, hashes),
+            None => self,
+        }
     }
 
     /// Makes both hashes also cover `additions`.
     pub(crate) fn with_additions(self, additions: &str) -> Self {
-        self.with_hashes(|hashes| hashes.map(|hash| sha256_hex(&[hash, additions])))
+        self.map_hashes(|hashes| hashes.map(|hash| sha256_hex(&[hash, additions])))
     }
 
     /// Replaces the hash of the bytes, so that the fingerprint matches each delivery with this id.
     pub(crate) fn matching_id(self, id: &str) -> Self {
-        self.with_hashes(|[_, of_read]| [sha256_hex(&["id", id]), of_read.to_owned()])
+        self.map_hashes(|[_, read]| [sha256_hex(&["id", id]), read.to_owned()])
     }
 
-    fn with_hashes(self, change: impl FnOnce([&str; 2]) -> [String; 2]) -> Self {
-        let Some([first, second]) = self.hashes_of_default().map(change) else {
-            return self;
-        };
-        let scheme = self.scheme();
-        Self::new(format!("{scheme}:{first:.DIGITS$}{second:.DIGITS$}"))
+    fn map_hashes(self, change: impl FnOnce([&str; 2]) -> [String; 2]) -> Self {
+        match self.default_hashes().map(change) {
+            Some([bytes, read]) => self.with_hashes([&bytes, &read]),
+            None => self,
+        }
     }
 }
 

@@ -16,10 +16,9 @@ use crate::error::{Error, ErrorKind, ForeignSteps, RecordError};
 use crate::key::KeySource;
 use crate::message::steps::KeyAdvice;
 use crate::message::{Attempt, Delivery, Message, Source as _, SourceKind};
-use crate::protocol::fingerprint::{
-    Comparison, Fingerprint, FingerprintOf, OF_ADDED_MEMBERS, OF_SECOND_ID, Scheme,
-};
+use crate::protocol::fingerprint::{ChosenPart, Comparison, Fingerprint, Scheme};
 use crate::protocol::hash::sha256_of;
+use crate::protocol::retention::Retention;
 use crate::protocol::verdict::Retry;
 use crate::report::Report;
 use crate::sources::batch::{
@@ -112,8 +111,8 @@ pub(super) struct EventAdapter<B> {
     pub(super) is_key_set: bool,
     /// Whether the mode of the `Idempotency` needs keys.
     pub(super) needs_key: bool,
-    /// See `Shared::may_compare`.
-    pub(super) may_compare: bool,
+    /// `None` if no records are kept.
+    pub(super) retention: Option<Retention>,
     pub(super) comparison: Comparison,
 }
 
@@ -167,10 +166,13 @@ impl<B: Send + 'static> EventAdapter<B> {
     /// share an id of AWS, the fingerprint also covers what distinguishes them: the `eventID` of a
     /// record that also has a `messageId`, or the fields that someone has added to an AWS event.
     fn fingerprint(&self, event: &Event, skipped: Vec<&str>) -> Result<Option<Fingerprint>, Error> {
-        // A stream does not retry a mismatch with a completed key, so any retention is long enough.
-        let may_compare = self.may_compare || (self.needs_key && event.is_of_stream());
-        let mut fingerprint = match &self.comparison {
-            Comparison::Read { except } if may_compare && self.has_producer_key(event) => {
+        let comparison = self.comparison.in_effect(
+            self.retention,
+            event.is_of_stream(),
+            self.has_producer_key(event),
+        );
+        let chosen = match comparison {
+            Comparison::Read { except } => {
                 return Ok(event.fingerprint_by_default(skipped, except));
             }
             // The fingerprint's scheme does not name the envelope. Fingerprints are compared only
@@ -180,33 +182,28 @@ impl<B: Send + 'static> EventAdapter<B> {
                 let chosen = part.compute(None, &event.payload());
                 Some(chosen.map_err(|error| event.explain_body(error))?)
             }
-            Comparison::Read { .. } | Comparison::Off => None,
+            Comparison::Off => None,
         };
         // I2. If two different events may have this id, the fingerprint makes the second fail
         // instead of being dropped as a duplicate.
         let key_is = |is_true: fn(&EventKey) -> bool| self.key.place().is_some_and(is_true);
-        let other_id = event.other_id.as_ref().map(|id| (OF_SECOND_ID, id));
-        let other_id = other_id.filter(|_| key_is(EventKey::is_default));
-        let added = event
-            .added_members
-            .as_ref()
-            .map(|hash| (OF_ADDED_MEMBERS, hash));
         let do_additions_count =
             !self.has_chosen_fields() && !matches!(self.comparison, Comparison::Off);
-        let added = added.filter(|_| do_additions_count && key_is(EventKey::is_assigned_by_aws));
-        if let Some((name, difference)) = other_id.or(added) {
-            // The user's settings stay part of the scheme, so that changing them causes no mismatch
-            // with stored records.
-            let (settings, chosen) = fingerprint
-                .as_ref()
-                .map_or(("", ""), |own| (own.scheme_prefix(), own.as_str()));
-            fingerprint = Some(Scheme::new(&[name, settings]).fingerprint(&[difference, chosen]));
-        }
-        Ok(fingerprint)
+        let (scheme, difference) = match (&event.other_id, &event.added_members) {
+            (Some(id), _) if key_is(EventKey::is_default) => {
+                (Scheme::SecondId(chosen.as_ref()), id)
+            }
+            (_, Some(hash)) if do_additions_count && key_is(EventKey::is_assigned_by_aws) => {
+                (Scheme::AddedMembers(chosen.as_ref()), hash)
+            }
+            _ => return Ok(chosen),
+        };
+        let chosen = chosen.as_ref().map_or_default(Fingerprint::as_str);
+        Ok(Some(scheme.fingerprint(&[difference, chosen])))
     }
 
     fn has_chosen_fields(&self) -> bool {
-        matches!(self.comparison, Comparison::Chosen(FingerprintOf::At(_)))
+        matches!(self.comparison, Comparison::Chosen(ChosenPart::At(_)))
     }
 
     /// Fails if an event with another `detail-type` has saved results of steps under this key
@@ -321,7 +318,7 @@ impl<B> Clone for EventAdapter<B> {
         Self {
             handler: Arc::clone(&self.handler),
             decode: Arc::clone(&self.decode),
-            may_compare: self.may_compare,
+            retention: self.retention,
             comparison: self.comparison.clone(),
             key: self.key.clone(),
             is_key_set: self.is_key_set,

@@ -11,7 +11,7 @@ use crate::error::{Cause, Compared, ENDS_COMPARISON, Error, Progress, RecordErro
 use crate::json::{self, Pointer, Raw};
 use crate::key::envelope::Envelope;
 use crate::message::Delivery;
-use crate::protocol::fingerprint::{Fingerprint, OF_PIPE, ReadPayload};
+use crate::protocol::fingerprint::{Fingerprint, Form, ReadPayload};
 use crate::sources::aws_events::{AwsEvent, count_even_if_skipped, is_s3_record};
 use crate::sources::fingerprint::{Carrier, default_fingerprint};
 
@@ -33,7 +33,7 @@ impl Event {
             };
             let mut fingerprint = default_fingerprint(Carrier::Event, payload, except)?;
             if json::from_str(self.body()).is_ok_and(is_s3_record) {
-                fingerprint = fingerprint.in_form(&["s3"]);
+                fingerprint = fingerprint.in_form(Form::S3Record);
             }
             return Some(match &self.added_members {
                 Some(hash) => fingerprint.with_additions(hash),
@@ -44,7 +44,7 @@ impl Event {
         let fingerprint = match self.message_in_record() {
             Some(message) => {
                 let payload = ReadPayload::new(message.body(), Vec::new());
-                default_fingerprint(Carrier::Event, payload, except)?.in_form(&[OF_PIPE, "message"])
+                default_fingerprint(Carrier::Event, payload, except)?.in_form(Form::PipeMessage)
             }
             None => self.of_record(source, record, skipped, except)?,
         };
@@ -143,8 +143,12 @@ impl Event {
             }));
         }
         let payload = ReadPayload::new(self.body(), skipped);
-        let form = if object.is_some() { "object" } else { "record" };
-        Some(default_fingerprint(Carrier::PipeRecord, payload, except)?.in_form(&[OF_PIPE, form]))
+        let form = if object.is_some() {
+            Form::PipeObject
+        } else {
+            Form::PipeRecord
+        };
+        Some(default_fingerprint(Carrier::PipeRecord, payload, except)?.in_form(form))
     }
 
     fn is_set_by_source(&self, source: PipeSource, name: &str) -> bool {

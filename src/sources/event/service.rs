@@ -19,7 +19,7 @@ use crate::error::Error;
 use crate::idempotency::Idempotency;
 use crate::key::KeySource;
 use crate::message::{Handler, HandlerError};
-use crate::protocol::fingerprint::{Comparison, FingerprintOf};
+use crate::protocol::fingerprint::{ChosenPart, Comparison};
 use crate::protocol::machine::Mode;
 use crate::sources::batch::{Invocation, Processor, run_lanes};
 use crate::sources::decode::{Decoded, decode_error};
@@ -123,7 +123,7 @@ impl Idempotency {
                     needs_key: self.shared().needs_keys(),
                     decode,
                     key: KeySource::Record(EventKey::default()),
-                    may_compare: self.shared().may_compare(),
+                    retention: self.shared().kept_retention(),
                     comparison: Comparison::default(),
                 },
             },
@@ -252,7 +252,7 @@ impl<B> EventService<B> {
     /// mismatch fails the record even if that blocks a stream.
     #[must_use]
     pub fn fingerprint_body(mut self) -> Self {
-        self.processor.adapter.comparison = Comparison::Chosen(FingerprintOf::Body);
+        self.processor.adapter.comparison = Comparison::Chosen(ChosenPart::Body);
         self
     }
 

@@ -20,7 +20,7 @@ use crate::error::{ENDS_COMPARISON, Error, ErrorKind};
 use crate::idempotency::{CallKey, KeyOrUnprotected, Shared};
 use crate::json::{self, Pointer, Scalar};
 use crate::key::missing_key::MissingKey;
-use crate::protocol::fingerprint::{FingerprintOf, Fingerprints};
+use crate::protocol::fingerprint::{ChosenPart, Fingerprints, Wrapper};
 use crate::protocol::record_id::{Namespace, RecordKey, join, whole_key};
 use crate::report::Reason;
 use crate::sources::decode::decode_json;
@@ -84,7 +84,7 @@ pub(super) struct HttpAdapter<T> {
     /// requests are compared, except that a webhook with a key from its body is refused.
     pub(super) compares_requests: Option<bool>,
     /// The only part of the body that is compared.
-    pub(super) fingerprint_at: Option<FingerprintOf>,
+    pub(super) fingerprint_at: Option<ChosenPart>,
     pub(super) route: Option<Arc<Route>>,
 }
 
@@ -221,7 +221,7 @@ impl<T> HttpAdapter<T> {
         };
         let whole = || fingerprint::of(parts, &route, bytes);
         let chosen = match (compares_requests, &self.fingerprint_at) {
-            (true, Some(part)) => Some(part.compute(Some("http"), text_of(bytes)?)?),
+            (true, Some(part)) => Some(part.compute(Some(Wrapper::Http), text_of(bytes)?)?),
             (true, None) => {
                 if let Some(query) = fingerprint::ordered_query(parts) {
                     binding.set(BoundPart::Query, &query);

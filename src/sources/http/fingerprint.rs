@@ -27,7 +27,7 @@ pub(super) fn of(parts: &Parts, route: &str, body: &[u8]) -> Fingerprint {
         kind,
         &content,
     ];
-    Scheme::new(&["http"]).fingerprint(&request)
+    Scheme::Request.fingerprint(&request)
 }
 
 /// If a query parameter is repeated, returns the query sorted by name, with each parameter's values

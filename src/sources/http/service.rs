@@ -19,7 +19,7 @@ use crate::idempotency::{CallKey, Idempotency};
 use crate::json::Pointer;
 use crate::key::missing_key::MissingKey;
 use crate::message::{Handler, HandlerError};
-use crate::protocol::fingerprint::FingerprintOf;
+use crate::protocol::fingerprint::ChosenPart;
 use crate::sources::decode::decode_error;
 use crate::transaction::IntoTransaction;
 
@@ -321,7 +321,7 @@ impl<T> HttpService<T> {
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
     /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`.
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
-        FingerprintOf::add(&mut self.adapter.fingerprint_at, pointer)?;
+        ChosenPart::add(&mut self.adapter.fingerprint_at, pointer)?;
         Ok(self.compare_requests(true))
     }
 

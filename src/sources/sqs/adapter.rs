@@ -18,8 +18,9 @@ use crate::key::missing_key::MissingKey;
 use crate::key::{Key, KeySource};
 use crate::message::steps::KeyAdvice;
 use crate::message::{Attempt, Delivery, Message, SourceKind};
-use crate::protocol::fingerprint::{Comparison, Fingerprint, FingerprintOf, ReadPayload};
+use crate::protocol::fingerprint::{ChosenPart, Comparison, Fingerprint, ReadPayload};
 use crate::protocol::record_id::RecordKey;
+use crate::protocol::retention::Retention;
 use crate::protocol::verdict::Retry;
 use crate::runtime::panic;
 use crate::sources::batch::{
@@ -53,8 +54,8 @@ pub(super) struct SqsAdapter<B> {
     pub(super) missing_key: MissingKey,
     /// Whether the mode of the `Idempotency` needs keys.
     needs_key: bool,
-    /// See `Shared::may_compare`.
-    may_compare: bool,
+    /// `None` if no records are kept.
+    retention: Option<Retention>,
     pub(super) comparison: Comparison,
     pub(super) envelope: Envelope,
     pub(super) skip_if: Option<Arc<SkipIf>>,
@@ -74,7 +75,7 @@ impl<B> SqsAdapter<B> {
             is_key_set: false,
             missing_key: MissingKey::default(),
             needs_key: shared.needs_keys(),
-            may_compare: shared.may_compare(),
+            retention: shared.kept_retention(),
             comparison: Comparison::default(),
             envelope: Envelope::default(),
             skip_if: None,
@@ -111,23 +112,26 @@ impl<B> SqsAdapter<B> {
             }
             Err(error) => return Err(error),
         };
-        let fingerprint = match &self.comparison {
-            // An id of AWS never comes with two bodies.
-            Comparison::Read { except } if self.may_compare && self.has_key_of_producer() => {
-                let payload = ReadPayload {
-                    detail_type: delivery.fields.detail_type.as_deref(),
-                    exact_key: key.exact_value(),
-                    ..ReadPayload::new(delivery.body(), skipped)
-                };
-                default_fingerprint(Carrier::Queue, payload, except)
-            }
-            Comparison::Chosen(part) => {
-                let sent = as_sent(delivery).filter(|_| matches!(part, FingerprintOf::Body));
-                let body = sent.as_deref().unwrap_or(delivery.body());
-                Some(part.compute(self.envelope.scheme(), body)?)
-            }
-            Comparison::Read { .. } | Comparison::Off => None,
-        };
+        let fingerprint =
+            match self
+                .comparison
+                .in_effect(self.retention, false, self.has_key_of_producer())
+            {
+                Comparison::Read { except } => {
+                    let payload = ReadPayload {
+                        detail_type: delivery.fields.detail_type.as_deref(),
+                        exact_key: key.exact_value(),
+                        ..ReadPayload::new(delivery.body(), skipped)
+                    };
+                    default_fingerprint(Carrier::Queue, payload, except)
+                }
+                Comparison::Chosen(part) => {
+                    let sent = as_sent(delivery).filter(|_| matches!(part, ChosenPart::Body));
+                    let body = sent.as_deref().unwrap_or(delivery.body());
+                    Some(part.compute(self.envelope.wrapper(), body)?)
+                }
+                Comparison::Off => None,
+            };
         Ok((Some(key), fingerprint))
     }
 
@@ -273,7 +277,7 @@ impl<B> Clone for SqsAdapter<B> {
             is_key_set: self.is_key_set,
             missing_key: self.missing_key,
             needs_key: self.needs_key,
-            may_compare: self.may_compare,
+            retention: self.retention,
             comparison: self.comparison.clone(),
             envelope: self.envelope,
             skip_if: self.skip_if.clone(),

@@ -270,7 +270,7 @@ impl<B: Send + 'static> SqsService<B> {
             is_begun_with_another_payload,
             record: stored.cloned(),
             uncompared: fingerprint.filter(|stored| {
-                let differs = |ours: &Fingerprint| ours.scheme_prefix() != stored.scheme_prefix();
+                let differs = |ours: &Fingerprint| !ours.has_same_scheme(stored);
                 if stored.is_for_steps() {
                     completed.is_some()
                         && of_steps.is_some_and(|ours| ours.is_for_steps() && differs(ours))
@@ -287,31 +287,18 @@ impl<B: Send + 'static> SqsService<B> {
     }
 }
 
-/// Returns a stand-in for the default fingerprint of a message whose handler's type is unknown. It
-/// matches `stored` only if the hashes of the bytes are equal. Returns `None` if `stored` is not a
-/// default fingerprint.
 fn default_by_bytes(
     stored: &Fingerprint,
     delivery: &Delivery,
     key: &RecordKey,
 ) -> Option<Fingerprint> {
-    let [stored_bytes, _] = stored.hashes_of_default()?;
     let payload = ReadPayload {
         body: delivery.body(),
         skipped: Vec::new(),
         detail_type: delivery.fields.detail_type.as_deref(),
         exact_key: key.exact_value(),
     };
-    let own = payload.fingerprint(&[]);
-    let ([bytes, _], scheme) = (own.hashes_of_default()?, own.scheme_prefix());
-    Some(
-        if bytes == stored_bytes && scheme == stored.scheme_prefix() {
-            stored.clone()
-        } else {
-            // What the type reads is unknown, so the hash of the bytes also takes the second place.
-            Fingerprint::new([scheme, bytes, bytes].concat())
-        },
-    )
+    payload.fingerprint(&[]).by_bytes(stored)
 }
 
 /// Predicts what would happen if `claim` were sent while the table holds the record in `view`.

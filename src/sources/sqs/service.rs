@@ -24,7 +24,7 @@ use crate::key::envelope::Envelope;
 use crate::key::missing_key::MissingKey;
 use crate::key::{Key, KeySource};
 use crate::message::{Delivery, Handler, HandlerError};
-use crate::protocol::fingerprint::{Comparison, FingerprintOf};
+use crate::protocol::fingerprint::{ChosenPart, Comparison};
 use crate::sources::batch::{Invocation, LaneEffect, LaneState, Processor, run_batch};
 use crate::sources::decode::decode_error;
 
@@ -275,7 +275,7 @@ impl<B> SqsService<B> {
     #[must_use]
     #[doc(alias = "payload_validation")]
     pub fn fingerprint_body(mut self) -> Self {
-        self.processor.adapter.comparison = Comparison::Chosen(FingerprintOf::Body);
+        self.processor.adapter.comparison = Comparison::Chosen(ChosenPart::Body);
         self
     }
 

@@ -23,11 +23,10 @@ use crate::error::{Error, ErrorKind};
 use crate::idempotency::ParkedMark;
 use crate::key::KeySource;
 use crate::message::{Attempt, Message, Source};
-use crate::protocol::fingerprint::{
-    Comparison, Fingerprint, FingerprintOf, OF_DELETION, Scheme, of_body,
-};
+use crate::protocol::fingerprint::{ChosenPart, Comparison, Fingerprint, Scheme};
 use crate::protocol::hash::sha256_hex;
 use crate::protocol::record_id::{RecordKey, present};
+use crate::protocol::retention::Retention;
 use crate::protocol::verdict::Retry;
 use crate::report::Report;
 use crate::runtime::panic;
@@ -45,9 +44,8 @@ pub(super) struct StreamAdapter<B, S> {
     pub(super) decoder: Decoder<B, S>,
     /// Where the key comes from: the record's identity in its stream, or a function of the body.
     pub(super) key: KeySource<(), B>,
-    /// Whether there are records to compare with. Unlike on SQS, their retention does not matter,
-    /// because a stream does not retry a mismatch with a completed key.
-    pub(super) may_compare: bool,
+    /// `None` if no records are kept.
+    pub(super) retention: Option<Retention>,
     /// Whether the mode of the `Idempotency` needs keys.
     pub(super) needs_key: bool,
     pub(super) comparison: Comparison,
@@ -224,7 +222,7 @@ impl<B, S: Source> StreamAdapter<B, S> {
                 *identity += &format!("#{content}");
                 None
             }
-            _ => Some(Fingerprint::of_text(&Scheme::new(&["part"]), &content)),
+            _ => Some(Fingerprint::from_text(Scheme::Part, &content)),
         }
     }
 
@@ -262,10 +260,9 @@ impl<B, S: Source> StreamAdapter<B, S> {
             return Ok(None);
         };
         let payload = (self.reader.payload)(source);
-        let lacks_fields =
-            matches!(part, FingerprintOf::At(_)) && (self.reader.is_deletion)(source);
+        let lacks_fields = matches!(part, ChosenPart::At(_)) && (self.reader.is_deletion)(source);
         Ok(Some(if lacks_fields {
-            Fingerprint::new([OF_DELETION, of_body(None, &text_of(&payload)).as_str()].concat())
+            Fingerprint::from_body(None, &text_of(&payload)).for_deletion()
         } else {
             part.compute(None, &text_of(&payload))?
         }))
@@ -285,9 +282,11 @@ impl<B, S: Source> StreamAdapter<B, S> {
     /// Decodes the body of a record whose key comes from the producer. Also returns the default
     /// fingerprint, if the service compares that.
     fn decode_to_compare(&self, source: &S) -> Result<(B, Option<Fingerprint>), Error> {
-        let except = match &self.comparison {
-            Comparison::Read { except } if self.may_compare => except,
-            _ => return Ok(((self.decoder.body)(source)?, None)),
+        let Comparison::Read { except } =
+            self.comparison
+                .in_effect(self.retention, true, self.has_key_by())
+        else {
+            return Ok(((self.decoder.body)(source)?, None));
         };
         match self.decoder.with_fingerprint {
             Some(decode) => decode(source, except),
@@ -512,7 +511,7 @@ impl<B, S> Clone for StreamAdapter<B, S> {
             reader: self.reader,
             decoder: self.decoder.clone(),
             key: self.key.clone(),
-            may_compare: self.may_compare,
+            retention: self.retention,
             needs_key: self.needs_key,
             comparison: self.comparison.clone(),
             parking: self.parking.clone(),

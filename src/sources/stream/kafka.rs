@@ -21,7 +21,7 @@ use crate::idempotency::Idempotency;
 use crate::json::Raw;
 use crate::message::source::sealed::Sealed;
 use crate::message::{Handler, HandlerError, Origin, Source, SourceKind};
-use crate::protocol::fingerprint::{Fingerprint, Scheme, of_body};
+use crate::protocol::fingerprint::{Fingerprint, Scheme};
 use crate::protocol::record_id::join;
 use crate::sources::batch::Lane;
 use crate::sources::decode::{decode_error, decode_json};
@@ -53,9 +53,9 @@ const READER: Reader<KafkaRecord> = Reader {
     content: |record| {
         // JSON is compared in its canonical form, because Lambda may generate the text from a
         // schema.
-        let parts =
-            [record.key(), record.value()].map(|part| of_body(None, &text_of(&attribute_of(part))));
-        Some(Scheme::new(&["kafka"]).fingerprint(&parts.each_ref().map(Fingerprint::as_str)))
+        let parts = [record.key(), record.value()]
+            .map(|part| Fingerprint::from_body(None, &text_of(&attribute_of(part))));
+        Some(Scheme::Kafka.fingerprint(&parts.each_ref().map(Fingerprint::as_str)))
     },
     payload_members: &[],
     position: |record| record.id.as_deref(),

@@ -29,7 +29,7 @@ use crate::idempotency::{Hints, KeyOrUnprotected, ParkedMark, Shared};
 use crate::json;
 use crate::message::steps::StepContext;
 use crate::message::{Attempt, Origin, SourceKind};
-use crate::protocol::fingerprint::{Fingerprints, of_body};
+use crate::protocol::fingerprint::{Fingerprint, Fingerprints};
 use crate::protocol::hash::sha256_of;
 use crate::protocol::machine::Mode;
 use crate::protocol::record_id::{REDRIVE, RecordKey};
@@ -171,8 +171,11 @@ impl ParkingContext {
         let mark = ParkedMark {
             parked_payload: self.fingerprint(),
             has_called_others,
-            called_for: has_called_others
-                .then(|| of_body(None, &self.text(PAYLOAD)).as_str().to_owned()),
+            called_for: has_called_others.then(|| {
+                Fingerprint::from_body(None, &self.text(PAYLOAD))
+                    .as_str()
+                    .to_owned()
+            }),
             is_begun_anew: false,
         };
         Prepared {

@@ -23,7 +23,7 @@ use crate::error::{Error, ErrorKind};
 use crate::idempotency::Idempotency;
 use crate::key::KeySource;
 use crate::message::{Handler, Source, SourceKind};
-use crate::protocol::fingerprint::{Comparison, FingerprintOf};
+use crate::protocol::fingerprint::{ChosenPart, Comparison};
 use crate::sources::batch::{Invocation, Lane, Lanes, Processor, run_batch};
 use crate::transaction::write::table_name;
 
@@ -90,7 +90,7 @@ impl<B, S> StreamService<B, S> {
             reader,
             decoder,
             key: KeySource::Record(()),
-            may_compare: idempotency.shared().keeps_records(),
+            retention: idempotency.shared().kept_retention(),
             needs_key: idempotency.shared().needs_keys(),
             comparison: Comparison::default(),
             parking: None,
@@ -182,7 +182,7 @@ impl<B, S> StreamService<B, S> {
     /// need not be JSON. Use it if your handler also reads the raw data or the images.
     #[must_use]
     pub fn fingerprint_body(mut self) -> Self {
-        self.processor.adapter.comparison = Comparison::Chosen(FingerprintOf::Body);
+        self.processor.adapter.comparison = Comparison::Chosen(ChosenPart::Body);
         self
     }
 

@@ -3,7 +3,7 @@
 //! The record stores the fingerprint, so that a later message with the same key but another payload
 //! is noticed.
 
-use super::{FOR_STEPS, Fingerprint, Scheme};
+use super::{Fingerprint, Scheme, Wrapper};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Pointer};
 use crate::protocol::record_id::RecordKey;
@@ -40,8 +40,8 @@ impl Fingerprints {
         // The fingerprint that steps add is not compared once the record is completed, so the second
         // key would pass. The same hash without the prefix is always compared, so that is stored. The
         // one with the prefix is kept for the records that were written with it.
-        if let Some(of_body) = to_store.as_str().strip_prefix(FOR_STEPS) {
-            self.of_whole_payload = self.to_store.replace(Fingerprint::new(of_body));
+        if let Some(compared) = to_store.always_compared() {
+            self.of_whole_payload = self.to_store.replace(compared);
         }
     }
 
@@ -58,12 +58,12 @@ impl Fingerprints {
 
 /// The part of the body that the fingerprint is taken over.
 #[derive(Clone)]
-pub(crate) enum FingerprintOf {
+pub(crate) enum ChosenPart {
     Body,
     At(Vec<Pointer>),
 }
 
-impl FingerprintOf {
+impl ChosenPart {
     /// Adds a JSON pointer from `fingerprint_at` to the fields that are compared. It replaces an
     /// earlier choice of the whole body.
     pub(crate) fn add(chosen: &mut Option<Self>, pointer: &str) -> Result<(), Error> {
@@ -82,17 +82,21 @@ impl FingerprintOf {
         Ok(())
     }
 
-    /// Computes the fingerprint of a body, or of its chosen fields. `envelope` names the envelope
-    /// that was taken off the body, if any, and becomes part of the fingerprint's prefix.
-    pub(crate) fn compute(&self, envelope: Option<&str>, body: &str) -> Result<Fingerprint, Error> {
+    /// Computes the fingerprint of a body, or of its chosen fields. `wrapper` is what was
+    /// taken off the body, if anything.
+    pub(crate) fn compute(
+        &self,
+        wrapper: Option<Wrapper>,
+        body: &str,
+    ) -> Result<Fingerprint, Error> {
         let Self::At(pointers) = self else {
             let unmarked = json::without_bom(body);
-            let fingerprint = of_body(envelope, unmarked);
+            let fingerprint = Fingerprint::from_body(wrapper, unmarked);
             // In records of stored formats 1 and 2, a byte order mark is part of the fingerprint.
             return Ok(if unmarked.len() == body.len() {
                 fingerprint
             } else {
-                fingerprint.or_earlier(of_body(envelope, body))
+                fingerprint.or_earlier(Fingerprint::from_body(wrapper, body))
             });
         };
         let values = pointers.iter().map(|pointer| value_at(pointer, body));
@@ -100,10 +104,7 @@ impl FingerprintOf {
             [value] => (*value).to_owned(),
             values => format!("[{}]", values.join(",")),
         };
-        let names: Vec<_> = pointers.iter().map(Pointer::short).collect();
-        let parts = names.iter().flat_map(|name| ["at", name]);
-        let scheme = Scheme::new(&envelope.into_iter().chain(parts).collect::<Vec<_>>());
-        Fingerprint::of_json(&scheme, &json).map_err(|error| {
+        Fingerprint::from_json(Scheme::Fields(wrapper, pointers), &json).map_err(|error| {
             let pointers: Vec<String> = pointers.iter().map(Pointer::to_string).collect();
             let (pointers, fault) = (pointers.join(" or "), json::describe(&error));
             Error::new(
@@ -112,47 +113,6 @@ impl FingerprintOf {
             )
         })
     }
-}
-
-/// The settings with which a service has made a fingerprint.
-#[derive(Debug)]
-pub struct Chosen<'a> {
-    /// The name of the envelope that was taken off.
-    pub envelope: Option<&'a str>,
-    /// The pointers of `fingerprint_at`, or none for the whole body. A long pointer is `None`,
-    /// because only its hash is stored.
-    pub pointers: Vec<Option<&'a str>>,
-}
-
-impl Fingerprint {
-    /// Returns the settings of a fingerprint of `fingerprint_body` or `fingerprint_at`, and `None`
-    /// for any other.
-    #[must_use]
-    pub fn as_chosen(&self) -> Option<Chosen<'_>> {
-        let scheme = self
-            .scheme()
-            .strip_prefix(Scheme::VERSION)?
-            .strip_prefix(':')?;
-        let (envelope, compared) = match scheme.split_once(':') {
-            Some((first, rest)) if first != "at" => (Some(first), rest),
-            _ => (None, scheme),
-        };
-        let pointers = match compared {
-            "body" => Vec::new(),
-            _ => compared
-                .strip_prefix("at:")?
-                .split(":at:")
-                .map(Pointer::text_of_short)
-                .collect(),
-        };
-        Some(Chosen { envelope, pointers })
-    }
-}
-
-/// Takes the fingerprint of a whole body.
-pub(crate) fn of_body(envelope: Option<&str>, body: &str) -> Fingerprint {
-    let scheme = Scheme::new(&envelope.into_iter().chain(["body"]).collect::<Vec<_>>());
-    Fingerprint::of_json(&scheme, body).unwrap_or_else(|_| Fingerprint::of_text(&scheme, body))
 }
 
 fn value_at<'b>(pointer: &Pointer, body: &'b str) -> Result<&'b str, Error> {
