@@ -23,7 +23,7 @@ pub use crate::protocol::request::{
 pub use crate::protocol::{machine, record_id};
 pub use crate::sending::sweep_note::SweepNote;
 #[cfg(feature = "sqs-visibility")]
-pub use crate::sources::sqs::received::record_of;
+pub use crate::sources::sqs::received::to_lambda_record;
 use crate::store::AttributeNames;
 pub use crate::store::interface::Store;
 pub use crate::transaction::convert::{from_item, to_item};

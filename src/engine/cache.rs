@@ -14,7 +14,7 @@ use crate::runtime::mutex::locked;
 const LONGEST: Duration = Duration::from_secs(5 * 60);
 
 /// A larger result is not kept: its duplicates ask the store.
-const LARGEST_RESULT_BYTES: usize = 16 * 1024;
+const MAX_CACHED_RESULT_BYTES: usize = 16 * 1024;
 
 /// The completed keys of one table. When the cache is full, the oldest entry is evicted. Keys that
 /// are in progress or have failed are never cached.
@@ -86,7 +86,7 @@ impl CompletedKeys {
     ) {
         if data
             .as_ref()
-            .is_some_and(|data| data.len() > LARGEST_RESULT_BYTES)
+            .is_some_and(|data| data.len() > MAX_CACHED_RESULT_BYTES)
         {
             return;
         }

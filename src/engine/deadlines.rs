@@ -10,12 +10,12 @@ use crate::runtime::clock::Clock;
 
 /// A deadline that lies further in the past is treated as invalid. Local emulators of Lambda report
 /// 1970.
-const LONGEST_PAST: Duration = Duration::from_secs(15 * 60);
+const MAX_TIME_PAST: Duration = Duration::from_secs(15 * 60);
 /// A deadline that is further ahead is not believed. No invocation lasts that long: ordinary
 /// functions may run for 30 minutes, Lambda Managed Instances [for 90][instances].
 ///
 /// [instances]: https://docs.aws.amazon.com/lambda/latest/dg/lambda-managed-instances.html
-pub(crate) const LONGEST_AHEAD: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const MAX_TIME_AHEAD: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The time that is reserved for returning the response. It is never more than a twentieth of the
 /// time left.
@@ -28,7 +28,7 @@ const REPORT_TIME: Duration = Duration::from_micros(100);
 const SETTLE_RESERVE: Duration = Duration::from_secs(1);
 
 const FIRST_BACKOFF: Duration = Duration::from_millis(25);
-const LONGEST_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The deadlines of one invocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,8 +95,8 @@ impl Deadlines {
 /// of Lambda, for example, report deadlines in 1970.
 pub(crate) fn is_believable(deadline: SystemTime, now: SystemTime) -> bool {
     match deadline.duration_since(now) {
-        Ok(ahead) => ahead <= LONGEST_AHEAD,
-        Err(past) => past.duration() <= LONGEST_PAST,
+        Ok(ahead) => ahead <= MAX_TIME_AHEAD,
+        Err(past) => past.duration() <= MAX_TIME_PAST,
     }
 }
 
@@ -135,7 +135,7 @@ impl Backoff {
     /// Returns the longest time that the next pause may take.
     pub(super) fn next_limit(&mut self) -> Duration {
         let limit = self.limit;
-        self.limit = (limit * 2).min(LONGEST_BACKOFF);
+        self.limit = (limit * 2).min(MAX_BACKOFF);
         limit
     }
 }

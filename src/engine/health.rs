@@ -37,15 +37,15 @@ impl StoreHealth {
         if *self == Self::Works {
             *self = Self::NotTested;
         }
-        self.note(Self::of_failed_request(failure));
+        self.note(Self::after_failed_request(failure));
     }
 
     /// Returns what the last failure of this commit says about the store.
-    pub(super) fn of_failed_commit(commit: &CommitRequest, failure: Failure) -> Self {
+    pub(super) fn after_failed_commit(commit: &CommitRequest, failure: Failure) -> Self {
         let is_of_the_record_alone = commit.completion.is_some() && commit.writes.is_empty();
         match failure {
             Failure::NotSent | Failure::SignatureExpired => Self::Fails,
-            _ if is_of_the_record_alone => Self::of_failed_request(failure),
+            _ if is_of_the_record_alone => Self::after_failed_request(failure),
             _ => Self::NotTested,
         }
     }
@@ -53,7 +53,7 @@ impl StoreHealth {
     /// Returns whether the store seems to be down, after `Engine::look_alone` has failed to read a
     /// record. Throttling, a conflict or a record that can't be parsed is no evidence.
     #[cfg(feature = "streams")]
-    pub(crate) fn of_failed_look(error: &crate::error::Error) -> Self {
+    pub(crate) fn after_failed_read(error: &crate::error::Error) -> Self {
         let cause = std::error::Error::source(error);
         match cause.and_then(|cause| cause.downcast_ref::<crate::store::StoreError>()) {
             Some(cause) if !cause.failure().is_contention() => Self::Fails,
@@ -63,8 +63,8 @@ impl StoreHealth {
 
     /// Returns what the last failure of a request that touches only the record says about the
     /// store.
-    pub(super) fn of_failed_request(failure: Failure) -> Self {
-        if failure.is_of_the_whole_table() {
+    pub(super) fn after_failed_request(failure: Failure) -> Self {
+        if failure.affects_whole_table() {
             Self::Fails
         } else {
             Self::NotTested

@@ -23,7 +23,7 @@ use crate::transaction::Write;
 use crate::transaction::item_id::{ItemHash, KeyAttributes};
 
 /// How long a commit waits for locks that no one passes on.
-const LONGEST_WAIT: Duration = Duration::from_secs(2);
+const MAX_WAIT: Duration = Duration::from_secs(2);
 
 /// The locks of one invocation. Clones share them.
 #[derive(Clone, Default)]
@@ -116,7 +116,7 @@ impl ItemLocks {
         let mut locking = pin!(self.lock(items.clone()));
         loop {
             let before = progress();
-            let wait = budget.at_most(LONGEST_WAIT.min(time / 4));
+            let wait = budget.at_most(MAX_WAIT.min(time / 4));
             match wait.call(&mut locking).await {
                 RequestOutcome::Answered(held) => return held,
                 RequestOutcome::NoAnswer if progress() != before => {}
@@ -217,9 +217,9 @@ fn items(
     keys: &KeyAttributes,
     locks_table: impl Fn(ItemHash) -> bool,
 ) -> Vec<ItemHash> {
-    let item_of = |write: &Write| match ItemHash::of(write, writes, keys) {
+    let item_of = |write: &Write| match ItemHash::for_write(write, writes, keys) {
         None if write.reruns() => {
-            Some(ItemHash::of_table(write.table())).filter(|table| locks_table(*table))
+            Some(ItemHash::for_table(write.table())).filter(|table| locks_table(*table))
         }
         item => item,
     };
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn a_lock_passes_over_waiters_that_are_dropped_and_is_free_in_the_end() {
-        let (locks, item) = (ItemLocks::default(), ItemHash::of_table("t"));
+        let (locks, item) = (ItemLocks::default(), ItemHash::for_table("t"));
         let first = locks.lock(vec![item, item]).now_or_never().unwrap();
         let [early, late, mut last] = [(); 3].map(|()| {
             let mut waiter = Box::pin(locks.lock(vec![item]));

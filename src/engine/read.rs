@@ -71,7 +71,7 @@ impl Engine {
         let now = crate::protocol::record::Moment::at(self.clock.now());
         let is_duplicate =
             record.is_completed() && !record.is_free(now) && !record.contradicts(fingerprint);
-        is_duplicate.then(|| Success::duplicate_of(record))
+        is_duplicate.then(|| Success::from_completed(record))
     }
 
     async fn read_within(
@@ -93,7 +93,7 @@ impl Engine {
 
 #[cfg(any(feature = "event", feature = "http", feature = "streams"))]
 impl super::Success {
-    pub(crate) fn duplicate_of(record: Record) -> Self {
+    pub(crate) fn from_completed(record: Record) -> Self {
         Self::Duplicate {
             data: record.data,
             expiration: record.expiration,

@@ -9,23 +9,23 @@ use super::{Error, TransactionError};
 
 /// The phrases in serde's errors that are followed by a value from the input, whatever the data
 /// format. They show where a value has to be removed.
-const OF_SERDE: [&str; 4] = [
+const SERDE_PHRASES: [&str; 4] = [
     "invalid type: ",
     "invalid value: ",
     "unknown variant `",
     UNKNOWN_FIELD,
 ];
 const UNKNOWN_FIELD: &str = "unknown field `";
-const OF_SERDE_DYNAMO: &str = "Failed to parse '";
+const SERDE_DYNAMO_PHRASE: &str = "Failed to parse '";
 
 /// The most characters of an error or of a panic that are logged. That leaves room for the crate's
 /// own advice, which can be longer than the 1,000 characters that a dead letter holds.
-const LONGEST_LOGGED: usize = 4_000;
+const MAX_LOGGED_CHARS: usize = 4_000;
 
 /// Cuts a text that may come from user code, before it is logged. A handler's error can quote a
 /// whole response of several megabytes, and each retry would log it again.
 pub(crate) fn cut_for_log(text: &str) -> Cow<'_, str> {
-    let end = text.char_indices().nth(LONGEST_LOGGED);
+    let end = text.char_indices().nth(MAX_LOGGED_CHARS);
     match end.and_then(|(end, _)| text.split_at_checked(end)) {
         Some((kept, rest)) => format!("{kept}… ({} more bytes are left out)", rest.len()).into(),
         None => text.into(),
@@ -37,9 +37,9 @@ pub(crate) struct Chain<'e>(pub(crate) &'e (dyn StdError + 'static));
 
 impl fmt::Display for Chain<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let written = text_of(self.0);
+        let written = redacted_text(self.0);
         f.write_str(&written)?;
-        write_causes(f, written, cause_of(self.0))
+        write_causes(f, written, next_cause(self.0))
     }
 }
 
@@ -65,20 +65,20 @@ pub(super) fn write_causes(
     mut next: Option<&(dyn StdError + 'static)>,
 ) -> fmt::Result {
     while let Some(error) = next {
-        let text = text_of(error);
+        let text = redacted_text(error);
         let repeats = written == text || written.ends_with(&format!(": {text}"));
         if !text.is_empty() && !repeats {
             write!(f, ": {text}")?;
             written = text;
         }
-        next = cause_of(error);
+        next = next_cause(error);
     }
     Ok(())
 }
 
 /// Returns an error's source, except for the crate's own errors, whose text already includes every
 /// cause.
-fn cause_of<'e>(error: &'e (dyn StdError + 'static)) -> Option<&'e (dyn StdError + 'static)> {
+fn next_cause<'e>(error: &'e (dyn StdError + 'static)) -> Option<&'e (dyn StdError + 'static)> {
     if error.is::<Error>() || error.is::<TransactionError>() {
         return None;
     }
@@ -87,7 +87,7 @@ fn cause_of<'e>(error: &'e (dyn StdError + 'static)) -> Option<&'e (dyn StdError
 
 /// Formats an error without the values that serde quotes. Unlike `to_string`, this does not panic
 /// if a user's `Display` returns an error.
-fn text_of(error: &dyn StdError) -> String {
+fn redacted_text(error: &dyn StdError) -> String {
     let mut text = String::new();
     if write!(text, "{error}").is_err() {
         text += "(its text can't be formatted)";
@@ -103,7 +103,7 @@ pub(crate) fn without_value(text: &str) -> Option<String> {
 }
 
 fn without_number(text: &str) -> Option<String> {
-    let (before, rest) = text.split_once(OF_SERDE_DYNAMO)?;
+    let (before, rest) = text.split_once(SERDE_DYNAMO_PHRASE)?;
     let end = rest
         .rfind("' as an integer: ")
         .or_else(|| rest.rfind("' as a float: "))?;
@@ -114,7 +114,10 @@ fn without_number(text: &str) -> Option<String> {
 }
 
 fn without_quoted(text: &str) -> Option<String> {
-    let start = OF_SERDE.iter().filter_map(|words| text.find(words)).min()?;
+    let start = SERDE_PHRASES
+        .iter()
+        .filter_map(|words| text.find(words))
+        .min()?;
     let (before, rest) = text.split_at_checked(start)?;
     // Search from the end, because the quoted value may contain these words too.
     let ends = [

@@ -149,7 +149,7 @@ impl Error {
     }
 
     /// Gives a payload mismatch the advice for the caller of a `run`.
-    pub(crate) fn advise_caller_of_run(&mut self) {
+    pub(crate) fn advise_run_caller(&mut self) {
         if let Cause::Record(RecordError::OtherPayload { compared, .. }) = &mut self.0.cause {
             *compared = Compared::RunPayload;
         }

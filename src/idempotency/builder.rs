@@ -22,7 +22,7 @@ use crate::transaction::item_id::KeyAttributes;
 use crate::transaction::row::Routes;
 
 /// The shortest retention that is accepted. A shorter one is probably a mistake of units.
-const SHORTEST_RETENTION: Duration = Duration::from_secs(16 * 60);
+const MIN_RETENTION: Duration = Duration::from_secs(16 * 60);
 
 /// The longest time that one redelivery can take. A shorter retention gets a warning, because the
 /// record could expire before the message comes back. SQS hides a message for up to 12 hours, and
@@ -420,7 +420,7 @@ impl IdempotencyBuilder {
                  has none. Start with `IdempotencyBuilder::from_env`, or choose `Claim::ByVersion`"
             ));
         }
-        let shortest = self.min_lease.max(SHORTEST_RETENTION);
+        let shortest = self.min_lease.max(MIN_RETENTION);
         let retention = self.retention.unwrap_or_default();
         if Duration::from_secs(retention.as_secs()) < shortest {
             return wrong(format!(
@@ -448,7 +448,7 @@ impl IdempotencyBuilder {
                 ));
             }
         }
-        if self.fallback_deadline > engine::LONGEST_AHEAD {
+        if self.fallback_deadline > engine::MAX_TIME_AHEAD {
             return wrong(
                 "`fallback_deadline` is longer than 24 hours, which no invocation can last. Set it \
                  to the function's timeout".to_owned(),

@@ -14,7 +14,7 @@ pub struct CallKey {
     pub(super) key: RecordKey,
     pub(super) namespace: Namespace,
     /// Whether the record has no HTTP client as its owner (I10).
-    pub(super) is_of_all_clients: bool,
+    pub(super) is_shared_by_clients: bool,
 }
 
 impl CallKey {
@@ -48,7 +48,7 @@ impl CallKey {
     /// marked key names the same record as the plain key, so you can add the mark at any time.
     pub fn of_all_clients(key: impl Into<Self>) -> Self {
         Self {
-            is_of_all_clients: true,
+            is_shared_by_clients: true,
             ..key.into()
         }
     }
@@ -57,7 +57,7 @@ impl CallKey {
         Self {
             key,
             namespace,
-            is_of_all_clients: false,
+            is_shared_by_clients: false,
         }
     }
 
@@ -66,7 +66,7 @@ impl CallKey {
     /// service's scope decides which clients share the record of a request.
     #[cfg(feature = "http")]
     pub(crate) fn for_request(self) -> Option<RecordKey> {
-        (!self.is_of_all_clients).then_some(self.key)
+        (!self.is_shared_by_clients).then_some(self.key)
     }
 }
 

@@ -99,13 +99,13 @@ impl Outbox {
 }
 
 /// Returns the value of a variable. An empty variable counts as not set.
-fn value_of(variable: &str) -> Option<String> {
+fn read_variable(variable: &str) -> Option<String> {
     let value = std::env::var_os(variable)?;
     Some(value.to_string_lossy().trim().to_owned()).filter(|value| !value.is_empty())
 }
 
 fn table_in(variable: &str, table: &str) -> Result<String, Error> {
-    value_of(variable).ok_or_else(|| {
+    read_variable(variable).ok_or_else(|| {
         let text = format!(
             "the environment variable {variable} is not set. Set it to the name of {table}, under \
              `Environment.Variables` in your template"
@@ -115,7 +115,7 @@ fn table_in(variable: &str, table: &str) -> Result<String, Error> {
 }
 
 fn retention_in(variable: &str) -> Result<Option<Retention>, Error> {
-    let Some(days) = value_of(variable) else {
+    let Some(days) = read_variable(variable) else {
         return Ok(None);
     };
     let days = days.parse().map_err(|_| {

@@ -10,7 +10,7 @@ mod call_key;
 mod enclosing;
 mod environment;
 mod parked;
-mod refusal;
+mod parked_duplicate;
 mod subject;
 mod switch;
 
@@ -24,7 +24,7 @@ pub use self::call_key::CallKey;
 pub(crate) use self::enclosing::Enclosing;
 #[cfg(any(feature = "event", feature = "streams"))]
 pub(crate) use self::parked::ParkedMark;
-pub(crate) use self::refusal::fail_if_parked;
+pub(crate) use self::parked_duplicate::fail_if_parked;
 pub(crate) use self::subject::{Hints, KeyOrUnprotected};
 use crate::engine::{self, AttemptReport, Deadlines, Engine};
 use crate::error::Error;

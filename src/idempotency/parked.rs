@@ -19,7 +19,7 @@ use crate::json;
 use crate::message::Attempt;
 use crate::message::steps::{OpenRun, ParkedAge, StepContext};
 use crate::protocol::fingerprint::Fingerprint;
-use crate::protocol::hash::sha256_of;
+use crate::protocol::hash::sha256;
 use crate::protocol::record::Moment;
 use crate::protocol::record_id::{Namespace, REDRIVE, RecordKey};
 use crate::protocol::retention::Retention;
@@ -67,7 +67,7 @@ pub(super) struct Redrive {
 
 impl Redrive {
     /// Returns `None` unless `key` is a redrive key. Removes the suffix [`UNMARKED`] from the key.
-    pub(super) fn of(key: &mut RecordKey, consumer: &str) -> Option<Self> {
+    pub(super) fn from_key(key: &mut RecordKey, consumer: &str) -> Option<Self> {
         let RecordKey::Own(key) = key else {
             return None;
         };
@@ -90,9 +90,8 @@ impl Redrive {
         }
         let bytes = serde_json::from_str(json).map(String::into_bytes);
         let bytes: Option<Vec<u8>> = bytes.or_else(|_| serde_json::from_str(json)).ok();
-        let held = bytes.map(|bytes| {
-            String::from_utf8(bytes).unwrap_or_else(|error| sha256_of(error.as_bytes()))
-        });
+        let held = bytes
+            .map(|bytes| String::from_utf8(bytes).unwrap_or_else(|error| sha256(error.as_bytes())));
         let texts = [json].into_iter().chain(held.as_deref());
         let payload = texts
             .map(|text| Fingerprint::from_body(None, text))

@@ -109,8 +109,8 @@ impl Shared {
     /// Returns the owners of an attempt with this key (I10). The consumer is one only if the record's
     /// id does not contain its name.
     pub(crate) fn owners(&self, key: &RecordKey, client: Option<&str>) -> Owners {
-        let is_of_powertools = matches!(key, RecordKey::Shared(..));
-        Owners::new(is_of_powertools.then_some(&*self.consumer), client)
+        let is_powertools = matches!(key, RecordKey::Shared(..));
+        Owners::new(is_powertools.then_some(&*self.consumer), client)
     }
 
     /// Returns whether a message needs a key to be protected. With `Claim::ByVersion` it does not,
@@ -134,7 +134,7 @@ impl Shared {
     /// `fingerprint_except` expects all other fields to be compared.
     #[cfg(feature = "sqs")]
     pub(crate) fn require_retention_to_compare(&self) -> Result<(), Error> {
-        if self.retention >= Retention::OF_QUEUE || !self.keeps_records() {
+        if self.retention >= Retention::QUEUE_MAX || !self.keeps_records() {
             return Ok(());
         }
         Err(Error::new(
@@ -240,7 +240,7 @@ impl Shared {
     }
 
     pub(crate) fn report_error(&self, error: Error, started: SystemTime) -> Report {
-        let (outcome, reason) = report::outcome_of(&error);
+        let (outcome, reason) = report::classify_error(&error);
         Report {
             error: Some(error),
             ..self.report_outcome(outcome, reason, started)

@@ -12,7 +12,7 @@ use super::content;
 use super::walk::{Start, Walk};
 
 /// The most values to check. Each check decodes the whole text.
-const MOST_TRIES: usize = 16;
+const MAX_TRIES: usize = 16;
 
 /// One step of the path to a value.
 #[derive(Clone)]
@@ -24,7 +24,7 @@ enum Step<'n> {
 
 /// Returns the segments of the path to the value of which `error` complains. A name that is not a
 /// field of `T` may be personal data, so it becomes `*`.
-pub(super) fn path_of_fault<T: DeserializeOwned>(
+pub(super) fn find_fault_path<T: DeserializeOwned>(
     text: &str,
     error: &serde_json::Error,
 ) -> Option<Vec<String>> {
@@ -66,7 +66,7 @@ fn collect<'n>(
     suspects: &mut Vec<Vec<Step<'n>>>,
 ) -> Result<(), serde_json::Error> {
     let start = walk.value()?;
-    if suspects.len() < MOST_TRIES && is_quoted(&start, complaint) {
+    if suspects.len() < MAX_TRIES && is_quoted(&start, complaint) {
         suspects.push(path.clone());
     }
     for index in 0.. {

@@ -54,7 +54,7 @@ fn write(
             let start = form.len();
             while walk.has_element() {
                 form.push_str(if form.len() == start { "" } else { "," });
-                if walk.skips_one_of(left_out) {
+                if walk.skips_any(left_out) {
                     form.push_str("null");
                 } else {
                     write(walk, left_out, form)?;
@@ -91,7 +91,7 @@ fn write_members(
     let start = form.len();
     let mut members = Vec::new();
     while let Some(name) = walk.name()? {
-        if walk.skips_one_of(left_out) {
+        if walk.skips_any(left_out) {
             continue;
         }
         form.push_str(if members.is_empty() { "" } else { "," });

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::de::DeserializeOwned;
 use serde_path_to_error::Segment;
 
-use super::buffered::path_of_fault;
+use super::buffered::find_fault_path;
 use super::describe;
 use super::strict::{Notes, Strict};
 
@@ -33,7 +33,7 @@ pub(crate) fn describe_misfit<T: DeserializeOwned>(
     let mut failed_type = seen.failed_type;
     // A healthy field elsewhere can have the same value as the faulty one, so the search counts only
     // if it agrees with what serde knows of the path.
-    let found = path_of_fault::<T>(text, error).filter(|found| {
+    let found = find_fault_path::<T>(text, error).filter(|found| {
         let mut pairs = path.iter().zip(found);
         pairs.all(|(known, found)| known == found || known == "*" || found == "*")
     });

@@ -13,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 use super::Raw;
 
 /// The length in bytes above which `Pointer::short` replaces a pointer's text with its hash.
-const LONGEST_SHORT_TEXT: usize = 64;
+const MAX_SHORT_BYTES: usize = 64;
 
 /// A JSON pointer ([RFC 6901](https://www.rfc-editor.org/rfc/rfc6901)): `/payment/id`, `/items/0`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,7 +55,7 @@ impl Pointer {
     /// Returns the form in which the pointer is stored: its text, or `#` and a digest if the text
     /// is long. The two forms never collide, because a pointer is empty or starts with `/`.
     pub(crate) fn short(&self) -> Cow<'_, str> {
-        if self.text.len() <= LONGEST_SHORT_TEXT {
+        if self.text.len() <= MAX_SHORT_BYTES {
             Cow::Borrowed(&self.text)
         } else {
             let digest = Sha256::digest(&self.text);
@@ -65,7 +65,7 @@ impl Pointer {
     }
 
     /// Returns the text of the pointer with this [short](Self::short) form, unless that is a digest.
-    pub(crate) fn text_of_short(short: &str) -> Option<&str> {
+    pub(crate) fn expand_short(short: &str) -> Option<&str> {
         (!short.starts_with('#')).then_some(short)
     }
 }

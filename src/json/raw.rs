@@ -72,7 +72,7 @@ impl<'a> Raw<'a> {
         while let Some(first) = rest.bytes().next() {
             let length = match first {
                 b'{' | b'[' | b'}' | b']' | b',' | b':' | ..=b' ' => 1,
-                _ => end_of_value(rest.as_bytes()).unwrap_or(rest.len()),
+                _ => find_value_end(rest.as_bytes()).unwrap_or(rest.len()),
             };
             match first {
                 // The text before a colon was a name.
@@ -142,7 +142,7 @@ impl<'a> Raw<'a> {
 /// that value. Returns `None` at the end of an object or array.
 pub(super) fn take_value<'a>(rest: &mut &'a str) -> Option<Raw<'a>> {
     let json = rest.get(rest.bytes().position(|byte| !is_separator(byte))?..)?;
-    let (json, after) = json.split_at_checked(end_of_value(json.as_bytes())?)?;
+    let (json, after) = json.split_at_checked(find_value_end(json.as_bytes())?)?;
     *rest = after;
     Some(Raw { json })
 }
@@ -152,18 +152,18 @@ fn is_separator(byte: u8) -> bool {
 }
 
 /// Returns the position after the value that `json` starts with.
-fn end_of_value(json: &[u8]) -> Option<usize> {
+fn find_value_end(json: &[u8]) -> Option<usize> {
     let is_end = |byte: &u8| is_separator(*byte) || matches!(byte, b'}' | b']');
     match json.first()? {
-        b'"' => end_of_string(json, 1),
-        b'{' | b'[' => end_of_container(json),
+        b'"' => find_string_end(json, 1),
+        b'{' | b'[' => find_container_end(json),
         b'}' | b']' => None,
         _ => Some(json.iter().position(is_end).unwrap_or(json.len())),
     }
 }
 
 /// Returns the position after the string whose content starts at `at`.
-fn end_of_string(json: &[u8], mut at: usize) -> Option<usize> {
+fn find_string_end(json: &[u8], mut at: usize) -> Option<usize> {
     loop {
         at += memchr2(b'"', b'\\', json.get(at..)?)?;
         if json.get(at) == Some(&b'"') {
@@ -175,13 +175,13 @@ fn end_of_string(json: &[u8], mut at: usize) -> Option<usize> {
 }
 
 /// Returns the position after the object or array that `json` starts with.
-fn end_of_container(json: &[u8]) -> Option<usize> {
+fn find_container_end(json: &[u8]) -> Option<usize> {
     let (mut at, mut depth) = (1, 1_usize);
     while depth > 0 {
         let byte = json.get(at)?;
         at += 1;
         match byte {
-            b'"' => at = end_of_string(json, at)?,
+            b'"' => at = find_string_end(json, at)?,
             b'{' | b'[' => depth += 1,
             b'}' | b']' => depth -= 1,
             _ => {}

@@ -27,7 +27,7 @@ impl RawBuf {
 
     /// Writes a value as JSON.
     #[cfg(feature = "sqs")]
-    pub(crate) fn of(value: &impl Serialize) -> Result<Self, serde_json::Error> {
+    pub(crate) fn from_value(value: &impl Serialize) -> Result<Self, serde_json::Error> {
         serde_json::to_string(value).map(|json| Self(json.into()))
     }
 
@@ -39,7 +39,7 @@ impl RawBuf {
 #[cfg(any(feature = "sqs", feature = "streams"))]
 impl<'de> Deserialize<'de> for RawBuf {
     fn deserialize<D: Deserializer<'de>>(value: D) -> Result<Self, D::Error> {
-        text_of(value).map(Self)
+        deserialize_text(value).map(Self)
     }
 }
 
@@ -52,7 +52,7 @@ impl Serialize for RawBuf {
 
 impl<'de: 'a, 'a> Deserialize<'de> for Raw<'a> {
     fn deserialize<D: Deserializer<'de>>(value: D) -> Result<Self, D::Error> {
-        text_of(value).map(|json| Self { json })
+        deserialize_text(value).map(|json| Self { json })
     }
 }
 
@@ -66,7 +66,9 @@ impl Serialize for Raw<'_> {
 
 /// Asks `serde_json` for the text of the next value. It answers with a map whose only entry has the
 /// name [`RAW_VALUE`].
-fn text_of<'de, T: Deserialize<'de>, D: Deserializer<'de>>(value: D) -> Result<T, D::Error> {
+fn deserialize_text<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+    value: D,
+) -> Result<T, D::Error> {
     value.deserialize_newtype_struct(RAW_VALUE, TextVisitor(PhantomData))
 }
 

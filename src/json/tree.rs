@@ -21,12 +21,12 @@ pub(crate) enum Node<'a> {
 impl<'a> Node<'a> {
     /// Reads JSON text.
     pub(crate) fn read(text: &'a str) -> Result<Self, serde_json::Error> {
-        Self::next_of(&mut Walk::new(text)?)
+        Self::read_next(&mut Walk::new(text)?)
     }
 
     /// Reads the next value of `walk`, with everything that is nested in it.
     // Recursive, as is dropping the tree. The walk limits the depth.
-    fn next_of(walk: &mut Walk<'a>) -> Result<Self, serde_json::Error> {
+    fn read_next(walk: &mut Walk<'a>) -> Result<Self, serde_json::Error> {
         Ok(match walk.value()? {
             Start::Word(text) => Self::Word(text),
             Start::Number(text) => Self::Number(text),
@@ -34,14 +34,14 @@ impl<'a> Node<'a> {
             Start::Array => {
                 let mut elements = Vec::new();
                 while walk.has_element() {
-                    elements.push(Self::next_of(walk)?);
+                    elements.push(Self::read_next(walk)?);
                 }
                 Self::Array(elements)
             }
             Start::Object => {
                 let mut members = Vec::new();
                 while let Some(name) = walk.name()? {
-                    members.push((name, Self::next_of(walk)?));
+                    members.push((name, Self::read_next(walk)?));
                 }
                 Self::Object(members)
             }

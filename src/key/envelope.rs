@@ -200,7 +200,7 @@ fn unwrap_event_bridge(delivery: &mut Delivery) -> bool {
     let Some(event) = Event::parse(&delivery.fields.body) else {
         return false;
     };
-    let scheduled = event.object_of_scheduler();
+    let scheduled = event.scheduler_object();
     let was_text = scheduled.is_some();
     let detail = scheduled.unwrap_or_else(|| event.detail.get().to_owned());
     let (id, detail_type) = (event.id.id(), event.detail_type);
@@ -287,7 +287,7 @@ impl<'a> Event<'a> {
     }
 
     /// Returns the object that EventBridge Scheduler has put into `detail` as text.
-    fn object_of_scheduler(&self) -> Option<String> {
+    fn scheduler_object(&self) -> Option<String> {
         let detail = self.detail.string()?;
         (self.is_of_scheduler && object(&detail).is_some()).then_some(detail)
     }

@@ -23,7 +23,7 @@ impl Key {
                 let text = attribute(delivery, name)?.map(|(text, is_number)| {
                     if is_number { json::decimal(&text) } else { text }
                 });
-                present(text, &place_of_attribute(name))
+                present(text, &attribute_place(name))
             }
             KeyKind::Body(pointer) => present(in_body(delivery, pointer)?, &place_in_body(pointer)),
             KeyKind::SnsMessageId => {
@@ -82,13 +82,13 @@ pub(super) fn attribute(delivery: &Delivery, name: &str) -> Result<Option<(Strin
         (None, Some(bytes)) => Ok(Some((STANDARD.encode(bytes), false))),
         (None, None) => Err(unusable(format!(
             "{} has no readable value for its type {:?}",
-            place_of_attribute(name),
+            attribute_place(name),
             attribute.data_type()
         ))),
     }
 }
 
-pub(super) fn place_of_attribute(name: &str) -> impl fmt::Display {
+pub(super) fn attribute_place(name: &str) -> impl fmt::Display {
     fmt::from_fn(move |f| write!(f, "the message attribute {name:?}"))
 }
 

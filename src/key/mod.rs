@@ -191,7 +191,7 @@ impl Key {
 
     /// Returns the key of this delivery, from which the id of its record is made. Fails if the key
     /// is missing, or if the selected value can't be a key.
-    pub(crate) fn of(&self, delivery: &Delivery) -> Result<RecordKey, Error> {
+    pub(crate) fn extract(&self, delivery: &Delivery) -> Result<RecordKey, Error> {
         match &self.0 {
             #[cfg(feature = "powertools")]
             KeyKind::Powertools(prefix, selector) => prefix.key(&selector.json(delivery)?),
@@ -203,7 +203,7 @@ impl Key {
     }
 
     /// Returns whether the key's records are shared with Powertools for AWS Lambda.
-    pub(crate) fn is_of_powertools(&self) -> bool {
+    pub(crate) fn is_powertools(&self) -> bool {
         match &self.0 {
             #[cfg(feature = "powertools")]
             KeyKind::Powertools(..) => true,
@@ -303,7 +303,7 @@ impl<K, B> KeySource<K, B> {
 
     /// Returns the key of a message. For [`Self::Record`], `in_record` reads it from the undecoded
     /// message.
-    pub(crate) fn of<T: From<String>>(
+    pub(crate) fn extract<T: From<String>>(
         &self,
         body: &B,
         in_record: impl FnOnce(&K) -> Result<T, Error>,

@@ -39,7 +39,7 @@ impl Attempt {
         Self {
             record_id,
             deadline,
-            step_context: StepContext::new(StepStorage::of_test(), false, Lineage::default()),
+            step_context: StepContext::new(StepStorage::for_test(), false, Lineage::default()),
         }
     }
 

@@ -5,7 +5,7 @@
 //! module writes and checks the value of that attribute.
 
 use super::delivery::Delivery;
-use crate::protocol::hash::sha256_of;
+use crate::protocol::hash::sha256;
 
 impl Delivery {
     /// The name of the message attribute that holds the [original message id](Self::identity).
@@ -60,7 +60,7 @@ impl Delivery {
     /// check, a handler that copies its message's attributes to the messages that it sends would
     /// make all of them duplicates of each other.
     pub fn identity_value(identity: &str, body: &str) -> String {
-        format!("{identity}:{}", sha256_of(body))
+        format!("{identity}:{}", sha256(body))
     }
 
     /// Returns whether the message has the attribute for an original message id, but the attribute
@@ -70,7 +70,7 @@ impl Delivery {
             && self.message_attribute(Self::IDENTITY_ATTRIBUTE).is_some()
     }
 
-    pub(crate) fn warn_of_lost_identity() {
+    pub(crate) fn warn_about_lost_identity() {
         tracing::warn!(
             "the attribute {} belongs to another body, so it is ignored. If the key uses the message id, or \
              there is no key, this message counts as new and its calls to other services are repeated. Keep \
@@ -84,7 +84,6 @@ impl Delivery {
     pub(crate) fn read_identity(&self) -> Option<Box<str>> {
         let value = self.message_attribute(Self::IDENTITY_ATTRIBUTE)?.as_str()?;
         let (identity, hash) = value.rsplit_once(':')?;
-        (!identity.trim().is_empty() && hash == sha256_of(&self.fields.body))
-            .then(|| identity.into())
+        (!identity.trim().is_empty() && hash == sha256(&self.fields.body)).then(|| identity.into())
     }
 }

@@ -158,7 +158,7 @@ impl Failure {
 
     /// Returns whether other keys of the table are likely to fail too, if a request that touches
     /// only its record fails in this way.
-    pub(crate) fn is_of_the_whole_table(self) -> bool {
+    pub(crate) fn affects_whole_table(self) -> bool {
         match self {
             Self::Unknown | Self::NotSent | Self::SignatureExpired => true,
             Self::Conflict | Self::Throttled | Self::Rejected | Self::Unclassified => false,

@@ -3,7 +3,7 @@
 use sha2::{Digest, Sha256};
 
 /// Returns the SHA-256 of one text, or of bytes, as `sha256sum` prints it.
-pub(crate) fn sha256_of(data: impl AsRef<[u8]>) -> String {
+pub(crate) fn sha256(data: impl AsRef<[u8]>) -> String {
     hex::encode(Sha256::digest(data))
 }
 
@@ -26,7 +26,7 @@ mod tests {
     #[test]
     fn hashed_parts_do_not_run_into_each_other() {
         assert_eq!(
-            sha256_of("abc"),
+            sha256("abc"),
             "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
         );
         assert_ne!(sha256_hex(&["ab", "c"]), sha256_hex(&["a", "bc"]));

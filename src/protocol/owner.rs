@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use super::hash::sha256_of;
+use super::hash::sha256;
 use super::record::{FencingToken, Record};
 use crate::error::OwnerKind;
 
@@ -36,7 +36,7 @@ impl Owners {
             return Self::default();
         }
         let text: String = (OwnerKind::ALL.into_iter().zip([consumer, client]))
-            .filter_map(|(kind, name)| Some(format!("{}{:.32}", kind.prefix(), sha256_of(name?))))
+            .filter_map(|(kind, name)| Some(format!("{}{:.32}", kind.prefix(), sha256(name?))))
             .collect();
         Self(Some(text.into()))
     }

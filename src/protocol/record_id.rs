@@ -5,7 +5,7 @@
 use std::fmt::Display;
 
 use super::fingerprint::Fingerprint;
-use super::hash::{sha256_hex, sha256_of};
+use super::hash::{sha256, sha256_hex};
 use crate::error::{Error, ErrorKind};
 
 /// The longest record id; longer ones are hashed. A sort key holds [1,024 bytes][limits], a
@@ -238,7 +238,7 @@ impl Namespace {
     /// Returns the record id with the key's SHA-256 instead of the key: for long keys, and for
     /// logs.
     pub(crate) fn hashed_record_id(self, consumer: &str, key: &str) -> String {
-        self.record_id_with_hash(consumer, &sha256_of(key))
+        self.record_id_with_hash(consumer, &sha256(key))
     }
 
     /// Returns the record id that has this hash instead of its key.

@@ -70,7 +70,8 @@ impl ClaimRequest {
         let (Some(stored), Some(own)) = (&record.fingerprint, &self.fingerprint) else {
             return false;
         };
-        let is_same = stored.is_same_as(own) || Some(stored) == self.of_whole_payload.as_ref();
+        let is_same =
+            stored.is_same_as(own) || Some(stored) == self.whole_payload_fingerprint.as_ref();
         let origin = record.origin.as_ref();
         let began_with = origin.and_then(|origin| origin.claim_and_payload().1);
         let is_same_whole = began_with
@@ -115,7 +116,7 @@ impl ClaimRequest {
             return Refusal::PayloadMismatch;
         }
         let has_steps = self.steps != ClaimedSteps::None;
-        of_another(record, fingerprint, unheld(record, self.now, has_steps))
+        refuse_other_attempt(record, fingerprint, unheld(record, self.now, has_steps))
     }
 }
 
@@ -209,14 +210,18 @@ fn finished(
         Status::InProgress if in_progress == Refusal::LeaseLost => in_progress,
         _ => match record.other_owner(mine) {
             Some(kind) => Refusal::OtherOwner(kind),
-            None => of_another(record, fingerprint, in_progress),
+            None => refuse_other_attempt(record, fingerprint, in_progress),
         },
     }
 }
 
 /// Returns what another attempt's record means for this attempt: a payload mismatch, a duplicate,
 /// or `in_progress` if the record is not completed.
-fn of_another(record: &Record, fingerprint: Option<&Fingerprint>, in_progress: Refusal) -> Refusal {
+fn refuse_other_attempt(
+    record: &Record,
+    fingerprint: Option<&Fingerprint>,
+    in_progress: Refusal,
+) -> Refusal {
     match record.status {
         _ if record.contradicts(fingerprint) => Refusal::PayloadMismatch,
         Status::Completed => Refusal::Duplicate,

@@ -31,7 +31,7 @@ pub struct ClaimRequest {
     /// The [fingerprint for steps](Fingerprint::is_for_steps) of the whole payload, if the service
     /// compares another fingerprint. A record that was written without that comparison is compared
     /// with this one.
-    pub of_whole_payload: Option<Fingerprint>,
+    pub whole_payload_fingerprint: Option<Fingerprint>,
     /// The time that the condition compares expirations and leases with.
     pub now: Moment,
     /// What the claim does with saved results of steps.
@@ -185,7 +185,7 @@ impl ClaimRequest {
             lease,
             expiration,
             fingerprint: None,
-            of_whole_payload: None,
+            whole_payload_fingerprint: None,
             now,
             steps: ClaimedSteps::None,
         }
@@ -214,7 +214,7 @@ impl ClaimRequest {
     /// user has chosen to compare.
     pub(crate) fn whole_payload(&self) -> Option<&Fingerprint> {
         let own = self.fingerprint.as_ref().filter(|own| own.is_for_steps());
-        self.of_whole_payload.as_ref().or(own)
+        self.whole_payload_fingerprint.as_ref().or(own)
     }
 }
 

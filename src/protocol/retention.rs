@@ -31,7 +31,7 @@ impl Retention {
     pub const LONGEST: Self = Self::days(3650);
 
     /// The longest time for which SQS keeps a message in one queue.
-    pub(crate) const OF_QUEUE: Self = Self::days(14);
+    pub(crate) const QUEUE_MAX: Self = Self::days(14);
 
     /// Keeps records for this many days of 24 hours.
     pub const fn days(days: u32) -> Self {

@@ -16,7 +16,7 @@ use std::time::Duration;
 pub(crate) use self::logging::{NotStarted, SpanFields, describe_as_consumer, log, span};
 pub use self::observer::Observer;
 pub(crate) use self::observer::{flush, tell};
-pub(crate) use self::outcome::outcome_of;
+pub(crate) use self::outcome::classify_error;
 pub use self::outcome::{Outcome, Reason};
 use crate::error::Error;
 use crate::message::SourceKind;

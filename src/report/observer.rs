@@ -42,7 +42,7 @@ impl<F: Fn(&Report) + Send + Sync + 'static> Observer for F {
 pub(crate) fn tell(span: &Span, observers: &[Arc<dyn Observer>], report: &Report) {
     for observer in observers {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| observer.observe(report))) {
-            span.in_scope(|| log_panic_of_observer(panic));
+            span.in_scope(|| log_observer_panic(panic));
         }
     }
 }
@@ -51,12 +51,12 @@ pub(crate) fn tell(span: &Span, observers: &[Arc<dyn Observer>], report: &Report
 pub(crate) fn flush(observers: &[Arc<dyn Observer>]) {
     for observer in observers {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| observer.flush())) {
-            log_panic_of_observer(panic);
+            log_observer_panic(panic);
         }
     }
 }
 
-fn log_panic_of_observer(panic: Box<dyn std::any::Any + Send>) {
+fn log_observer_panic(panic: Box<dyn std::any::Any + Send>) {
     drop_payload(panic);
     tracing::error!(target: TARGET, "an observer panicked; no message is affected");
 }

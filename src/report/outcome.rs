@@ -161,7 +161,7 @@ impl fmt::Display for Reason {
 }
 
 /// Returns the outcome and the reason for an error.
-pub(crate) fn outcome_of(error: &Error) -> (Outcome, Option<Reason>) {
+pub(crate) fn classify_error(error: &Error) -> (Outcome, Option<Reason>) {
     let reason = match error.kind() {
         ErrorKind::InProgress => return (Outcome::InProgress, None),
         ErrorKind::Handler | ErrorKind::PermanentHandler => Reason::Handler,

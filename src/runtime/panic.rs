@@ -13,7 +13,7 @@ use tracing::Span;
 use crate::error::cut_for_log;
 
 /// Returns the text that user code panicked with.
-pub(crate) fn text_of(panic: &(dyn Any + Send)) -> &str {
+pub(crate) fn message(panic: &(dyn Any + Send)) -> &str {
     panic
         .downcast_ref::<&str>()
         .copied()
@@ -58,7 +58,7 @@ fn log_destructor(span: &Span, panic: Box<dyn Any + Send>, what: &str) {
     span.in_scope(|| {
         tracing::error!(
             "a destructor of {what} panicked: {}; the message is not affected",
-            cut_for_log(text_of(panic.as_ref()))
+            cut_for_log(message(panic.as_ref()))
         );
     });
     drop_payload(panic);

@@ -31,7 +31,7 @@ const ROUNDS_TO_REPORT: u32 = 2;
 
 /// At most one handler error within this time counts as a sign of blocked threads. Otherwise, a
 /// burst of handlers that fail at once could end the process.
-const SHORTEST_HANDLER_ROUND: Duration = Duration::from_millis(500);
+const MIN_HANDLER_ROUND: Duration = Duration::from_millis(500);
 
 /// Whether the process may be ended. There is one flag for all, because there is one process.
 static MAY_EXIT: AtomicBool = AtomicBool::new(true);
@@ -94,7 +94,7 @@ impl Threads {
     /// because there may be nothing that restarts it.
     pub(crate) fn are_blocked_after(&self, kind: TimedOut, waited: Duration) -> bool {
         let waited = match kind {
-            TimedOut::InHandler => waited.max(SHORTEST_HANDLER_ROUND),
+            TimedOut::InHandler => waited.max(MIN_HANDLER_ROUND),
             TimedOut::Deadline | TimedOut::Connecting => waited,
         };
         let rounds = self.count(kind, waited);

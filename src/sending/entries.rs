@@ -17,11 +17,11 @@ use aws_sdk_sqs::types::{
 use crate::error::without_request;
 
 /// The largest number of entries in a request.
-pub(crate) const MOST_ENTRIES: usize = 10;
+pub(crate) const MAX_ENTRIES: usize = 10;
 
 /// The most bytes in a request that has more than one message. SQS allows 1 MiB today, but the
 /// crate stays within the earlier limit of 256 KiB.
-pub(crate) const MOST_BYTES: usize = 256 * 1024;
+pub(crate) const MAX_BYTES: usize = 256 * 1024;
 
 /// The most requests to one queue that are in flight at the same time.
 pub(crate) const CONCURRENCY: usize = 10;

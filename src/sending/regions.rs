@@ -33,7 +33,7 @@ impl Clients {
     pub(crate) fn for_url(&self, url: &str) -> Client {
         let config = self.own.config();
         let Some(region) =
-            region_of(url).filter(|region| config.region().map(Region::as_ref) != Some(region))
+            parse_region(url).filter(|region| config.region().map(Region::as_ref) != Some(region))
         else {
             return self.own.clone();
         };
@@ -54,7 +54,7 @@ impl Clients {
 }
 
 /// Returns the Region in a queue's URL, or `None` for an unknown host such as a local emulator.
-fn region_of(url: &str) -> Option<&str> {
+fn parse_region(url: &str) -> Option<&str> {
     let host: Vec<_> = url.split('/').nth(2)?.split('.').collect();
     match host[..] {
         ["sqs" | "sqs-fips", region, "amazonaws" | "api", ..]

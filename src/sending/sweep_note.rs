@@ -38,7 +38,7 @@ impl SweepNote {
     pub const FIRST_CHECKED_AT: &str = "first_checked_at";
 
     /// Reads the item. Returns `None` if it has no valid time, as after an edit by hand.
-    pub fn of(item: &Item, now: SystemTime) -> Option<Self> {
+    pub fn from_item(item: &Item, now: SystemTime) -> Option<Self> {
         let age_of = |name: &str| {
             let time: u64 = item.get(name)?.as_n().ok()?.parse().ok()?;
             let millis = epoch_millis(now).saturating_sub(time);

@@ -19,7 +19,7 @@ pub(super) struct Codec<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> Codec<T> {
-    pub(super) fn of_serde() -> Self {
+    pub(super) fn for_serde() -> Self {
         Self {
             encode: |item| to_item(item),
             decode: |item| decode(serde_dynamo::Item::from(item).inner()).map_err(Unreadable),
@@ -28,7 +28,7 @@ impl<T: Serialize + DeserializeOwned> Codec<T> {
 }
 
 impl Codec<Item> {
-    pub(super) fn of_map() -> Self {
+    pub(super) fn for_map() -> Self {
         Self {
             encode: |item| {
                 let mut item = item.clone();
@@ -75,7 +75,7 @@ fn remove_empty_sets(members: &mut Item) {
 
 /// Returns the names under which `T` reads its fields, with their aliases. Returns `None` unless
 /// `T` is read as a struct, which a struct with `flatten` is not.
-pub(super) fn fields_of<T: DeserializeOwned>() -> Option<&'static [&'static str]> {
+pub(super) fn field_names<T: DeserializeOwned>() -> Option<&'static [&'static str]> {
     let mut fields = None;
     // The probe has no value to give, so this always fails.
     let _ = T::deserialize(Probe(&mut fields));

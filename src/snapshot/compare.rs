@@ -9,13 +9,13 @@ use crate::transaction::item::Item;
 
 /// Returns whether DynamoDB's `=` holds for two values.
 pub(super) fn is_equal(one: &AttributeValue, other: &AttributeValue) -> bool {
-    one == other || Form::of(one, Lists::Ordered) == Form::of(other, Lists::Ordered)
+    one == other || Form::new(one, Lists::Ordered) == Form::new(other, Lists::Ordered)
 }
 
 /// Returns whether two values are equal but for the order of their lists. A `HashSet` is written as
 /// a list, and has another order each time that it is read.
 pub(super) fn is_equal_in_any_order(one: &AttributeValue, other: &AttributeValue) -> bool {
-    one == other || Form::of(one, Lists::Unordered) == Form::of(other, Lists::Unordered)
+    one == other || Form::new(one, Lists::Unordered) == Form::new(other, Lists::Unordered)
 }
 
 /// Returns the first attribute in which two items differ by more than the order of a list.
@@ -83,7 +83,7 @@ enum Form<'a> {
 }
 
 impl<'a> Form<'a> {
-    fn of(value: &'a AttributeValue, lists: Lists) -> Self {
+    fn new(value: &'a AttributeValue, lists: Lists) -> Self {
         let text = |text: &'a String| Self::Text(text);
         let number = |number: &String| Self::Number(json::decimal(number));
         match value {
@@ -98,14 +98,14 @@ impl<'a> Form<'a> {
             }
             AttributeValue::L(elements) => {
                 let mut elements: Vec<_> =
-                    elements.iter().map(|one| Self::of(one, lists)).collect();
+                    elements.iter().map(|one| Self::new(one, lists)).collect();
                 if lists == Lists::Unordered {
                     elements.sort_unstable();
                 }
                 Self::List(elements)
             }
             AttributeValue::M(members) => {
-                let member = |(name, one): (&'a String, _)| (name.as_str(), Self::of(one, lists));
+                let member = |(name, one): (&'a String, _)| (name.as_str(), Self::new(one, lists));
                 Self::Map(members.iter().map(member).collect())
             }
             // Null, or a type that this version of the SDK does not know and so can't compare.

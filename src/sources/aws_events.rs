@@ -9,7 +9,7 @@ use crate::json::{self, Raw};
 use crate::key::envelope;
 
 /// The fields that AWS puts into an EventBridge event. Any other field was added by someone else.
-pub(super) const OF_EVENT_BRIDGE: [&str; 10] = [
+pub(super) const EVENT_BRIDGE_FIELDS: [&str; 10] = [
     "account",
     "detail",
     "detail-type",
@@ -24,7 +24,7 @@ pub(super) const OF_EVENT_BRIDGE: [&str; 10] = [
 
 /// What counts of an entry of S3's `Records`, even if the handler's type skips it. A handler usually
 /// reads only the object's name, although the object's content is its real payload.
-const OF_S3_RECORD: [&str; 5] = [
+const S3_RECORD_FIELDS: [&str; 5] = [
     "eventName",
     "s3/bucket/name",
     "s3/object/eTag",
@@ -33,10 +33,10 @@ const OF_S3_RECORD: [&str; 5] = [
 ];
 
 /// The same for the `detail` that S3 sends through EventBridge, where `detail-type` is the name.
-const OF_S3_DETAIL: [&str; 4] = ["bucket/name", "object/etag", "object/key", "object/size"];
+const S3_DETAIL_FIELDS: [&str; 4] = ["bucket/name", "object/etag", "object/key", "object/size"];
 
 /// The fields of an EventBridge event that differ if it was put twice, or is replayed.
-const OF_ONE_COPY: [&str; 3] = ["id", "replay-name", "time"];
+const PER_COPY_FIELDS: [&str; 3] = ["id", "replay-name", "time"];
 
 /// An event of S3, of EventBridge, or of S3 through EventBridge.
 pub(super) struct AwsEvent<'a> {
@@ -49,7 +49,7 @@ pub(super) struct AwsEvent<'a> {
 
 impl<'a> AwsEvent<'a> {
     /// Returns `None` for any other message.
-    pub(super) fn of(message: Raw<'a>) -> Option<Self> {
+    pub(super) fn recognize(message: Raw<'a>) -> Option<Self> {
         let is_event = envelope::event_bridge_id(message.get()).is_some();
         let of_event = |name| message.member(name).filter(|_| is_event);
         let of_s3 = changes_in_s3(of_event("detail").unwrap_or(message));
@@ -60,11 +60,11 @@ impl<'a> AwsEvent<'a> {
         })
     }
 
-    /// Like [`of`](Self::of), but does not parse a body that lacks the words of every such event.
+    /// Like [`of`](Self::recognize), but does not parse a body that lacks the words of every such event.
     pub(super) fn in_body(body: &'a str) -> Option<Self> {
         let words = ["detail-type", "aws:s3", "request-id"];
         let may_be_event = words.into_iter().any(|word| body.contains(word));
-        may_be_event.then(|| Self::of(json::from_str(body).ok()?))?
+        may_be_event.then(|| Self::recognize(json::from_str(body).ok()?))?
     }
 
     /// Adds all of AWS's fields to `skipped`, except for those that say what has happened. Those count
@@ -76,7 +76,7 @@ impl<'a> AwsEvent<'a> {
         if let Some(kind) = self.detail_type {
             count_even_if_skipped(kind, skipped);
             skipped.extend(self.message.values(|name| {
-                OF_EVENT_BRIDGE.contains(&name) && !matches!(name, "detail" | "detail-type")
+                EVENT_BRIDGE_FIELDS.contains(&name) && !matches!(name, "detail" | "detail-type")
             }));
         }
     }
@@ -99,7 +99,7 @@ impl<'a> AwsEvent<'a> {
             skip_all_but(value, &counted, skipped);
         }
         if self.detail_type.is_some() {
-            skipped.extend(self.message.values(|name| OF_ONE_COPY.contains(&name)));
+            skipped.extend(self.message.values(|name| PER_COPY_FIELDS.contains(&name)));
         }
     }
 }
@@ -131,12 +131,12 @@ fn skip_all_but<'a>(value: Raw<'a>, counted: &[&str], skipped: &mut Vec<&'a str>
 fn changes_in_s3(message: Raw<'_>) -> Option<(Vec<Raw<'_>>, &'static [&'static str])> {
     let members = message.pick(["bucket", "object", "request-id", "requester"]);
     if members.is_some_and(|members| members.iter().all(Option::is_some)) {
-        return Some((vec![message], &OF_S3_DETAIL));
+        return Some((vec![message], &S3_DETAIL_FIELDS));
     }
     let records = message.member("Records").and_then(Raw::elements);
     let records = records.unwrap_or_else(|| vec![message]);
     let are_of_s3 = !records.is_empty() && records.iter().copied().all(is_s3_record);
-    are_of_s3.then_some((records, &OF_S3_RECORD))
+    are_of_s3.then_some((records, &S3_RECORD_FIELDS))
 }
 
 pub(super) fn is_s3_record(record: Raw<'_>) -> bool {
@@ -148,7 +148,7 @@ pub(super) fn is_s3_record(record: Raw<'_>) -> bool {
 /// Returns whether the data of a Kinesis record is a change of a DynamoDB table. DynamoDB can write
 /// such a change twice, so the record's own id is no key for it.
 #[cfg(any(feature = "event", feature = "kinesis"))]
-pub(super) fn is_change_of_table(data: &[u8]) -> bool {
+pub(super) fn is_table_change(data: &[u8]) -> bool {
     let change = serde_json::from_slice::<Raw<'_>>(data).ok();
     let members = change.and_then(|change| change.pick(["eventSource", "tableName"]));
     matches!(members, Some([Some(source), Some(_)])

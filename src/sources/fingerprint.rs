@@ -34,7 +34,10 @@ pub(super) fn default_fingerprint(
             }
         }
         Carrier::Event => {
-            if let Some(event) = json::from_str(payload.body).ok().and_then(AwsEvent::of) {
+            if let Some(event) = json::from_str(payload.body)
+                .ok()
+                .and_then(AwsEvent::recognize)
+            {
                 event.leave_out_envelope(&mut payload.skipped);
             }
         }

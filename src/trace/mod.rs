@@ -22,7 +22,7 @@ const X_RAY: &str = "x-amzn-trace-id";
 
 /// The longer of Lambda's two formats lists up to 16 functions, as in `43e12f0f:15|68fd508a:0`.
 /// That takes up to 191 characters.
-const LONGEST_LINEAGE: usize = 200;
+const MAX_LINEAGE_BYTES: usize = 200;
 
 /// Connects the spans of messages to a tracing system such as OpenTelemetry. Pass it to
 /// [`IdempotencyBuilder::trace_propagator`](crate::IdempotencyBuilder::trace_propagator).
@@ -118,7 +118,7 @@ pub(crate) fn x_ray_header(message: Option<&str>, invocation: Option<&str>) -> O
         .and_then(|header| field(header, "Lineage"))
         .or_else(|| field(header, "Lineage"));
     let lineage = lineage.filter(|text| {
-        (1..=LONGEST_LINEAGE).contains(&text.len())
+        (1..=MAX_LINEAGE_BYTES).contains(&text.len())
             && text.bytes().all(|byte| byte.is_ascii_graphic())
     });
     let mut header = format!("Root={root}");

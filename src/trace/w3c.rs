@@ -2,7 +2,7 @@
 //! [W3C Trace Context](https://www.w3.org/TR/trace-context/).
 
 /// The length of `tracestate` that the specification asks every system to pass on.
-const LONGEST_TRACESTATE: usize = 512;
+const MAX_TRACESTATE_BYTES: usize = 512;
 /// If a `tracestate` has to be cut, the entries that are longer than this are removed first.
 const LONG_ENTRY: usize = 128;
 /// The only flag that is read from a later version of `traceparent`.
@@ -35,7 +35,7 @@ pub(super) fn tracestate(text: &str) -> Option<String> {
     if !text.bytes().all(|byte| matches!(byte, b'\t' | b' '..=b'~')) {
         return None;
     }
-    let mut excess = text.len().saturating_sub(LONGEST_TRACESTATE);
+    let mut excess = text.len().saturating_sub(MAX_TRACESTATE_BYTES);
     let mut entries: Vec<&str> = text.rsplit(',').collect();
     for only_long in [true, false] {
         entries.retain(|entry| {

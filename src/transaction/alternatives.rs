@@ -126,7 +126,7 @@ impl<R> Transaction<R> {
 
     /// Rejects a transaction that has `if_stale` and conditions, but no version guard. Its author
     /// has probably forgotten to mark the guard, and `if_stale` could never be committed.
-    pub(super) fn check_guard_of_if_stale(&self) -> Result<(), TransactionError> {
+    pub(super) fn check_if_stale_has_guard(&self) -> Result<(), TransactionError> {
         if !self.has_if_stale() {
             return Ok(());
         }

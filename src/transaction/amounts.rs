@@ -17,7 +17,7 @@ impl Amounts {
             Some(earlier) => json::sum(earlier, amount)?,
             None => amount.to_owned(),
         };
-        values::fault_of_number(&sum).is_none().then(|| {
+        values::number_fault(&sum).is_none().then(|| {
             self.0.insert(attribute.to_owned(), sum);
         })
     }

@@ -67,20 +67,20 @@ pub(super) fn to_set(
 
 /// Converts JSON into an attribute value without rounding its numbers. Returns `None` if a string
 /// is not valid Unicode.
-pub(crate) fn of_json(node: Node<'_>) -> Option<AttributeValue> {
+pub(crate) fn from_json(node: Node<'_>) -> Option<AttributeValue> {
     Some(match node {
         Node::Word("null") => AttributeValue::Null(true),
         Node::Word(word) => AttributeValue::Bool(word == "true"),
         Node::Number(number) => AttributeValue::N(number.to_owned()),
         Node::Text(text) => AttributeValue::S(json::content(text).ok()?.into_owned()),
         Node::Array(elements) => {
-            let elements = elements.into_iter().map(of_json);
+            let elements = elements.into_iter().map(from_json);
             AttributeValue::L(elements.collect::<Option<_>>()?)
         }
         Node::Object(members) => {
             let members = members
                 .into_iter()
-                .map(|(name, member)| Some((name.into_owned(), of_json(member)?)));
+                .map(|(name, member)| Some((name.into_owned(), from_json(member)?)));
             AttributeValue::M(members.collect::<Option<_>>()?)
         }
     })
@@ -111,7 +111,7 @@ pub(crate) fn unwrap_json(value: &mut AttributeValue) -> Result<(), Error> {
                 }
                 return members.values_mut().try_for_each(unwrap_json);
             };
-            let read = Node::read(json).ok().and_then(of_json);
+            let read = Node::read(json).ok().and_then(from_json);
             *value =
                 read.ok_or_else(|| Error::custom("its raw JSON is invalid or nested too deeply"))?;
             Ok(())

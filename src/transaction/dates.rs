@@ -30,7 +30,7 @@ const MONTHS: [&str; 12] = [
 /// Returns whether the text begins with a weekday, with a month, or with a day and a month.
 pub(super) fn sorts_wrongly(text: &str) -> bool {
     let (word, rest) = split_word(text);
-    let is_named = is_one_of(word, &WEEKDAYS) || is_one_of(word, &MONTHS);
+    let is_named = is_among(word, &WEEKDAYS) || is_among(word, &MONTHS);
     (is_named && rest.starts_with([',', ' '])) || begins_with_day_or_month(text).is_some()
 }
 
@@ -41,7 +41,7 @@ fn begins_with_day_or_month(text: &str) -> Option<()> {
     if !matches!(first.len(), 1 | 2) || !matches!(separator, " " | "/" | "-" | ".") {
         return None;
     }
-    if is_one_of(split_word(rest).0, &MONTHS) {
+    if is_among(split_word(rest).0, &MONTHS) {
         return matches!(first.parse(), Ok(1..=31_u8)).then_some(());
     }
     let (second, rest) = split_number(rest);
@@ -57,7 +57,7 @@ fn begins_with_day_or_month(text: &str) -> Option<()> {
 }
 
 /// Returns whether `word` is one of these names, whole or in three letters.
-fn is_one_of(word: &str, names: &[&str]) -> bool {
+fn is_among(word: &str, names: &[&str]) -> bool {
     let mut forms = names.iter().flat_map(|name| [Some(*name), name.get(..3)]);
     forms.any(|form| form.is_some_and(|form| form.eq_ignore_ascii_case(word)))
 }

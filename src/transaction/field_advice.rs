@@ -27,7 +27,7 @@ pub(crate) enum FieldAdvice {
 }
 
 impl FieldAdvice {
-    pub(crate) fn of(stored: &AttributeValue) -> Self {
+    pub(crate) fn for_value(stored: &AttributeValue) -> Self {
         match stored {
             AttributeValue::S(_) => Self::String,
             AttributeValue::N(_) => Self::Number,

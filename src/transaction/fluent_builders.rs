@@ -25,7 +25,7 @@ macro_rules! write_of {
                     .get_return_values_on_condition_check_failure()
                     .clone(),
             );
-        let mut write = Write::of_built(action.build());
+        let mut write = Write::from_built(action.build());
         if $request.get_expected().is_some() || $request.get_conditional_operator().is_some() {
             write.fail(
                 "a transaction can't have the legacy `expected` or `conditional_operator`; write \

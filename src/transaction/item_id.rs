@@ -42,7 +42,11 @@ pub(crate) struct ItemHash(u64);
 impl ItemHash {
     /// Returns the hash of the item that `write` touches, which is one of `writes`. It is `None`
     /// where [`touched`] has no id.
-    pub(crate) fn of(write: &Write, writes: &[Write], known: &KeyAttributes) -> Option<Self> {
+    pub(crate) fn for_write(
+        write: &Write,
+        writes: &[Write],
+        known: &KeyAttributes,
+    ) -> Option<Self> {
         let table = write.table();
         // The hashes of the attributes are added up, because their order is arbitrary.
         let add = |sum: u64, name: &str, value| {
@@ -61,7 +65,7 @@ impl ItemHash {
     }
 
     /// Returns a hash that stands in for any item of a table.
-    pub(crate) fn of_table(table: &str) -> Self {
+    pub(crate) fn for_table(table: &str) -> Self {
         Self(hash(table))
     }
 }

@@ -7,7 +7,7 @@ use super::dynamodb_limits::{
 };
 use crate::error::TransactionError;
 
-/// Why DynamoDB would reject a transaction. A `String` is the [name](super::write::name_of) of the
+/// Why DynamoDB would reject a transaction. A `String` is the [name](super::write::describe_write) of the
 /// write that is at fault, and a size is in bytes.
 #[derive(Debug)]
 pub(super) enum LimitError {

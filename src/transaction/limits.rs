@@ -21,7 +21,7 @@ use super::item::Item;
 use super::item_id::{self, KeyAttributes};
 use super::limit_error::{LimitError, WriteFault};
 use super::values;
-use super::write::{Expressions, Kind, Write, name_of};
+use super::write::{Expressions, Kind, Write, describe_write};
 
 /// Checks the writes of one transaction against DynamoDB's limits and rules, before anything is
 /// sent. If one write is at fault, the error says which. `known_keys` has the names of the key
@@ -31,10 +31,10 @@ pub(super) fn check(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), 
         return Err(LimitError::TooManyWrites(writes.len()));
     }
     for (at, write) in writes.iter().enumerate() {
-        check_write(write).map_err(|fault| LimitError::Write(name_of(at, writes), fault))?;
+        check_write(write).map_err(|fault| LimitError::Write(describe_write(at, writes), fault))?;
     }
     check_total(writes, 0)?;
-    check_keys_of_puts(writes, known_keys)?;
+    check_put_keys(writes, known_keys)?;
     check_no_item_twice(writes, known_keys)
 }
 
@@ -52,7 +52,7 @@ pub fn check_write(write: &Write) -> Result<(), WriteFault> {
     }
     check_values(write).map_err(WriteFault::Value)?;
     check_expressions(write.expressions())?;
-    let bytes = bytes_of_item(write.item(), smallest_number);
+    let bytes = item_size(write.item(), smallest_number);
     if bytes > MAX_ITEM_BYTES {
         return Err(WriteFault::ItemTooLarge(bytes));
     }
@@ -98,7 +98,7 @@ pub(super) fn check_result(json: &str, writes: &[Write]) -> Result<(), LimitErro
 /// Returns whether these attributes and the usual attributes of an idempotency record are likely to
 /// fit into one item.
 pub(crate) fn may_fit_record(attributes: &Item) -> bool {
-    bytes_of_item(Some(attributes), smallest_number) + RECORD_OVERHEAD_BYTES <= MAX_ITEM_BYTES
+    item_size(Some(attributes), smallest_number) + RECORD_OVERHEAD_BYTES <= MAX_ITEM_BYTES
 }
 
 /// Checks the total size of the writes and the result. For an update only the key is counted,
@@ -106,7 +106,7 @@ pub(crate) fn may_fit_record(attributes: &Item) -> bool {
 fn check_total(writes: &[Write], result_bytes: usize) -> Result<(), LimitError> {
     let of_writes = writes.iter().map(|write| {
         let item_or_key = write.item().or(write.key());
-        bytes_of_item(item_or_key, smallest_number)
+        item_size(item_or_key, smallest_number)
     });
     let total = result_bytes + of_writes.sum::<usize>();
     if total > MAX_TRANSACTION_BYTES {
@@ -117,19 +117,19 @@ fn check_total(writes: &[Write], result_bytes: usize) -> Result<(), LimitError> 
 
 /// Returns an upper bound of the bytes of these writes, for packing several commits into one
 /// transaction.
-pub(crate) fn bytes_of(writes: &[Write]) -> usize {
+pub(crate) fn writes_size(writes: &[Write]) -> usize {
     writes
         .iter()
         .map(|write| {
-            bytes_of_item(write.item().or(write.key()), largest_number)
-                + bytes_of_item(write.expression_values(), largest_number)
+            item_size(write.item().or(write.key()), largest_number)
+                + item_size(write.expression_values(), largest_number)
         })
         .sum()
 }
 
 /// Checks that the item of each put has valid key attributes, if the names of its table's key
 /// attributes are known.
-fn check_keys_of_puts(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), LimitError> {
+fn check_put_keys(writes: &[Write], known_keys: &KeyAttributes) -> Result<(), LimitError> {
     for (at, write) in writes.iter().enumerate() {
         let Some(item) = write.item() else { continue };
         for name in item_id::key_attributes(write.table(), writes, known_keys) {
@@ -137,7 +137,7 @@ fn check_keys_of_puts(writes: &[Write], known_keys: &KeyAttributes) -> Result<()
                 Some(value) => values::check_key_attribute(name, value).map_err(WriteFault::Value),
                 None => Err(WriteFault::MissingKeyAttribute(name.to_owned())),
             };
-            checked.map_err(|fault| LimitError::Write(name_of(at, writes), fault))?;
+            checked.map_err(|fault| LimitError::Write(describe_write(at, writes), fault))?;
         }
     }
     Ok(())
@@ -150,7 +150,7 @@ fn check_no_item_twice(writes: &[Write], known_keys: &KeyAttributes) -> Result<(
     let mut written = HashSet::new();
     for (at, item) in item_id::touched(writes, known_keys).into_iter().enumerate() {
         if item.is_some_and(|item| !written.insert(item)) {
-            return Err(LimitError::SameItemTwice(name_of(at, writes)));
+            return Err(LimitError::SameItemTwice(describe_write(at, writes)));
         }
     }
     Ok(())
@@ -158,14 +158,14 @@ fn check_no_item_twice(writes: &[Write], known_keys: &KeyAttributes) -> Result<(
 
 /// Estimates the size of an item. `number` estimates the size of one number, and so decides whether
 /// the result is a lower or an upper bound.
-fn bytes_of_item(item: Option<&Item>, number: fn(&str) -> usize) -> usize {
+fn item_size(item: Option<&Item>, number: fn(&str) -> usize) -> usize {
     item.into_iter()
         .flatten()
-        .map(|(name, value)| name.len() + bytes_of_value(value, number))
+        .map(|(name, value)| name.len() + value_size(value, number))
         .sum()
 }
 
-fn bytes_of_value(value: &AttributeValue, number: fn(&str) -> usize) -> usize {
+fn value_size(value: &AttributeValue, number: fn(&str) -> usize) -> usize {
     match value {
         AttributeValue::S(text) => text.len(),
         AttributeValue::N(text) => number(text),
@@ -175,10 +175,10 @@ fn bytes_of_value(value: &AttributeValue, number: fn(&str) -> usize) -> usize {
         AttributeValue::Ns(numbers) => numbers.iter().map(|text| number(text)).sum(),
         AttributeValue::Bs(all) => all.iter().map(|bytes| bytes.as_ref().len()).sum(),
         AttributeValue::L(values) => {
-            let values = values.iter().map(|value| 1 + bytes_of_value(value, number));
+            let values = values.iter().map(|value| 1 + value_size(value, number));
             3 + values.sum::<usize>()
         }
-        AttributeValue::M(members) => 3 + members.len() + bytes_of_item(Some(members), number),
+        AttributeValue::M(members) => 3 + members.len() + item_size(Some(members), number),
         _ => 0,
     }
 }

@@ -2,12 +2,12 @@
 //! outbox's table. `outgoing.rs` checks each message by itself, and `row.rs` builds that item.
 
 use super::dynamodb_limits::{MAX_ITEM_BYTES, MAX_WRITES};
-use super::outgoing::{OutgoingMessage, bytes_of, message_error};
+use super::outgoing::{OutgoingMessage, message_error, message_size};
 use super::{Transaction, TransactionError};
 
 /// The most messages in one item of the outbox, because a message's position is stored with two
 /// digits.
-const MOST_MESSAGES: usize = 100;
+const MAX_MESSAGES: usize = 100;
 
 /// The bytes that each message is assumed to add to its item in the outbox, besides its body and
 /// message group. A transaction does not know the URLs of its queues, so this covers the longest
@@ -49,8 +49,8 @@ impl<R> Transaction<R> {
         let bytes: usize = self.messages.iter().map(Addressed::bytes).sum();
         let fault = match self.messages.len() {
             0 => return Ok(()),
-            count if count > MOST_MESSAGES => format!(
-                "sends {count} messages, and the outbox takes {MOST_MESSAGES}; put several into one body"
+            count if count > MAX_MESSAGES => format!(
+                "sends {count} messages, and the outbox takes {MAX_MESSAGES}; put several into one body"
             ),
             _ if bytes > MAX_ITEM_BYTES => format!(
                 "sends {bytes} bytes with addresses, and the outbox takes 400 KB; store the data, and send its key"
@@ -67,7 +67,7 @@ impl<R> Transaction<R> {
 
 impl Addressed {
     fn bytes(&self) -> usize {
-        let content = bytes_of(&self.message.body, &self.message.attributes);
+        let content = message_size(&self.message.body, &self.message.attributes);
         bytes_in_row(content, self.group.as_deref())
     }
 

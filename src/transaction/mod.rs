@@ -19,6 +19,7 @@ pub mod expression;
 pub(crate) mod failed_condition;
 pub(crate) mod field_advice;
 mod fluent_builders;
+mod from_sdk;
 pub(crate) mod item;
 pub(crate) mod item_id;
 mod limit_error;
@@ -26,7 +27,6 @@ pub(crate) mod limits;
 #[cfg_attr(not(feature = "outbox"), allow(dead_code))]
 mod messages;
 mod newer;
-mod of_sdk;
 mod opposite;
 #[cfg_attr(not(feature = "outbox"), allow(dead_code, unreachable_pub))]
 pub(crate) mod outgoing;
@@ -241,7 +241,7 @@ impl<R> Transaction<R> {
     pub fn delete(self, table: impl Into<String>, key: impl Serialize) -> Self {
         self.write_with(table.into(), "key", key, |table, key| {
             let delete = Delete::builder().table_name(table).set_key(Some(key));
-            Ok(Write::of_built(delete.build()))
+            Ok(Write::from_built(delete.build()))
         })
     }
 
@@ -307,7 +307,7 @@ impl<R> Transaction<R> {
     /// user has declared with `key_attributes`, so that the keys of puts can be checked, too.
     pub(crate) fn check_knowing(&self, keys: &KeyAttributes) -> Result<(), TransactionError> {
         self.check_chain(keys)?;
-        self.check_guard_of_if_stale()
+        self.check_if_stale_has_guard()
     }
 
     fn check_chain(&self, keys: &KeyAttributes) -> Result<(), TransactionError> {

@@ -69,8 +69,8 @@ fn is_older_than(ours: &str, values: &mut Item) -> String {
     if let Some(date) = time(ours).and_then(date_in_the_west) {
         // A time with another offset is certainly older only if its date has ended everywhere.
         set(":date", &date);
-        let Some(utc) = UtcTime::of(ours) else {
-            set(":offset", offset_of(ours));
+        let Some(utc) = UtcTime::parse(ours) else {
+            set(":offset", utc_offset(ours));
             return format!("{SORTS_BEFORE} AND (contains(#version, :offset) OR #version < :date)");
         };
         // East of Greenwich, a time is even older than its text says.
@@ -87,7 +87,7 @@ fn is_older_than(ours: &str, values: &mut Item) -> String {
         }
         return condition;
     }
-    if Digits::of(ours).is_none_or(|digits| digits.may_have_fraction()) {
+    if Digits::parse(ours).is_none_or(|digits| digits.may_have_fraction()) {
         return SORTS_BEFORE.to_owned();
     }
     let length = AttributeValue::N(ours.len().to_string());
@@ -103,7 +103,7 @@ fn date_in_the_west(time: DateTime) -> Option<String> {
 }
 
 /// Returns the offset of a time as it is written, such as `+02:00`.
-fn offset_of(time: &str) -> &str {
+fn utc_offset(time: &str) -> &str {
     // Java may append the name of the time zone, as in `…+02:00[Europe/Berlin]`.
     let instant = time.split('[').next().unwrap_or(time);
     let start = instant.rfind(['Z', '+', '-']).unwrap_or_default();
@@ -128,10 +128,10 @@ struct UtcTime {
 impl UtcTime {
     /// The most decimals of a time in `shorter`, enough for nanoseconds. There is a limit because
     /// each decimal adds a value to the condition.
-    const MOST_DECIMALS: usize = 9;
+    const MAX_DECIMALS: usize = 9;
 
     /// Returns the strings to compare with, or `None` if `text` is not a time in UTC.
-    fn of(text: &str) -> Option<Self> {
+    fn parse(text: &str) -> Option<Self> {
         // Java may append the name of the time zone, as in `…Z[UTC]`.
         let (instant, name) = text.split_at(text.find('[').unwrap_or(text.len()));
         let clock = instant.strip_suffix('Z').or(instant.strip_suffix("+00:00"));
@@ -146,7 +146,7 @@ impl UtcTime {
             .rsplit_once(':')
             .filter(|(minute, second)| minute.contains(':') && (*second, digits) != ("00", ""))
             .map(|(minute, _)| minute.to_owned());
-        let decimals = (0..digits.len().min(Self::MOST_DECIMALS + 1)).map(cut);
+        let decimals = (0..digits.len().min(Self::MAX_DECIMALS + 1)).map(cut);
         Some(Self {
             bound: cut(digits.len()) + "+00:00",
             shorter: decimals

@@ -15,15 +15,15 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
 
-use super::sqs_limits::{MOST_ATTRIBUTES, is_sqs_character};
+use super::sqs_limits::{MAX_ATTRIBUTES, is_sqs_character};
 use crate::error::TransactionError;
 use crate::json;
 
 /// The most bytes of a message's body and attributes. Together with the attributes that the crate
 /// adds, the message then fits into 256 KiB, the limit of older queues.
-const MOST_BYTES: usize = 255 * 1024;
+const MAX_BYTES: usize = 255 * 1024;
 
-pub(crate) const LONGEST_DELAY: Duration = Duration::from_secs(15 * 60);
+pub(crate) const MAX_DELAY: Duration = Duration::from_secs(15 * 60);
 
 /// The beginnings of the attribute names that belong to AWS or to this crate, in lower case.
 const RESERVED: [&str; 3] = ["aws.", "amazon.", "lambdaidempotency"];
@@ -142,15 +142,15 @@ impl OutgoingMessage {
             return Err(message_error(position, "can't be serialized as JSON").with_source(error));
         }
         let mut attributes = self.attributes.iter();
-        let fault = if bytes_of(&self.body, &self.attributes) > MOST_BYTES {
+        let fault = if message_size(&self.body, &self.attributes) > MAX_BYTES {
             "has more than 255 KB; store the data, and send its key"
         } else if !is_sendable(&self.body) {
             "has a body that is empty or contains a control character, which SQS refuses; send such \
              data as JSON or Base64"
-        } else if self.delay.is_some_and(|delay| delay > LONGEST_DELAY) {
+        } else if self.delay.is_some_and(|delay| delay > MAX_DELAY) {
             "has a delay of more than 15 minutes, which SQS refuses; for a longer wait, use \
              EventBridge Scheduler"
-        } else if self.attributes.len() >= MOST_ATTRIBUTES {
+        } else if self.attributes.len() >= MAX_ATTRIBUTES {
             "has more than nine attributes, and the crate needs the tenth for the original message \
              id; move some of them into the body"
         } else if let Some(name) = self.attributes.keys().find(|name| !is_attribute_name(name)) {
@@ -212,7 +212,7 @@ impl AttributeValue {
 }
 
 /// Returns an upper bound of the size of a body with these attributes, both in SQS and in a row.
-pub(super) fn bytes_of(body: &str, attributes: &Attributes) -> usize {
+pub(super) fn message_size(body: &str, attributes: &Attributes) -> usize {
     // The name of the type, and what DynamoDB adds for a map.
     const PER_ATTRIBUTE: usize = 20;
     let of_attributes = attributes

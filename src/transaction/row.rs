@@ -15,7 +15,7 @@ use super::convert::to_item;
 use super::dynamodb_limits::MAX_ITEM_BYTES;
 use super::item_id::KeyAttributes;
 use super::messages::{Addressed, bytes_in_row};
-use super::outgoing::{Attributes, bytes_of, message_error};
+use super::outgoing::{Attributes, message_error, message_size};
 use super::write::table_name;
 use super::{Prepared, TransactionError, Write, limits};
 use crate::runtime::clock::epoch_millis;
@@ -47,7 +47,7 @@ pub(crate) struct Outgoing {
 impl Outgoing {
     /// Returns an upper bound of the bytes of the body and the user's attributes.
     pub(crate) fn content_bytes(&self) -> usize {
-        bytes_of(&self.body, &self.attributes)
+        message_size(&self.body, &self.attributes)
     }
 
     /// Returns an upper bound of the bytes that the message adds to its row.

@@ -105,13 +105,13 @@ fn check(item: &Item, what: &str, nesting: usize) -> Result<(), String> {
 /// levels of lists and maps that are allowed.
 fn fault(value: &AttributeValue, nesting: usize) -> Option<&'static str> {
     match value {
-        AttributeValue::N(number) => fault_of_number(number),
-        AttributeValue::Ss(texts) => fault_of_set(texts.iter()),
+        AttributeValue::N(number) => number_fault(number),
+        AttributeValue::Ss(texts) => set_fault(texts.iter()),
         AttributeValue::Ns(numbers) => {
-            let wrong = numbers.iter().find_map(|number| fault_of_number(number));
-            wrong.or_else(|| fault_of_set(numbers.iter()))
+            let wrong = numbers.iter().find_map(|number| number_fault(number));
+            wrong.or_else(|| set_fault(numbers.iter()))
         }
-        AttributeValue::Bs(all) => fault_of_set(all.iter().map(|bytes| bytes.as_ref())),
+        AttributeValue::Bs(all) => set_fault(all.iter().map(|bytes| bytes.as_ref())),
         AttributeValue::L(values) => values.iter().find_map(|value| fault_within(value, nesting)),
         AttributeValue::M(members) => members.iter().find_map(|(name, value)| {
             if name.is_empty() {
@@ -130,7 +130,7 @@ fn fault_within(value: &AttributeValue, nesting: usize) -> Option<&'static str> 
     }
 }
 
-fn fault_of_set<T: Hash + Eq>(members: impl ExactSizeIterator<Item = T>) -> Option<&'static str> {
+fn set_fault<T: Hash + Eq>(members: impl ExactSizeIterator<Item = T>) -> Option<&'static str> {
     let mut distinct = HashSet::with_capacity(members.len());
     let mut is_empty = true;
     for member in members {
@@ -144,7 +144,7 @@ fn fault_of_set<T: Hash + Eq>(members: impl ExactSizeIterator<Item = T>) -> Opti
 
 /// Returns why DynamoDB can't store this number, as the end of a sentence, or `None` if no reason
 /// is found.
-pub(super) fn fault_of_number(number: &str) -> Option<&'static str> {
+pub(super) fn number_fault(number: &str) -> Option<&'static str> {
     // Most numbers are short and whole.
     if (1..=MAX_DIGITS).contains(&number.len()) && number.bytes().all(|byte| byte.is_ascii_digit())
     {
@@ -193,7 +193,7 @@ mod tests {
             &nines,
         ];
         for number in taken {
-            assert_eq!(fault_of_number(number), None, "{number}");
+            assert_eq!(number_fault(number), None, "{number}");
         }
         let digits = "1".repeat(39);
         let zeros = format!("1{}", "0".repeat(126));
@@ -217,7 +217,7 @@ mod tests {
             ("0.01e-129", "too small"),
         ];
         for (number, what) in refused {
-            let fault = fault_of_number(number).unwrap_or_default();
+            let fault = number_fault(number).unwrap_or_default();
             assert!(fault.contains(what), "{number}: {fault}");
         }
     }

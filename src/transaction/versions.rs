@@ -94,7 +94,7 @@ pub(super) fn are_ordered(ours: &AttributeValue, stored: &AttributeValue) -> boo
 /// Compares two strings as numbers of any length, as release numbers, as times, or by the first
 /// number in which they differ. Returns `None` if none of these applies.
 fn by_meaning(one: &str, other: &str) -> Option<Ordering> {
-    match (Digits::of(one), Digits::of(other)) {
+    match (Digits::parse(one), Digits::parse(other)) {
         // Fractions sort rightly by their bytes, so only the digits before the point can be in doubt.
         (Some(one), Some(other)) if one.may_be_decimal() && other.may_be_decimal() => {
             Some(one.numbers().next().cmp(&other.numbers().next()))
@@ -158,7 +158,7 @@ pub(super) struct Digits<'a> {
 }
 
 impl<'a> Digits<'a> {
-    pub(super) fn of(text: &'a str) -> Option<Self> {
+    pub(super) fn parse(text: &'a str) -> Option<Self> {
         let is_digit = |character: char| character.is_ascii_digit() || character == '.';
         let (prefix, digits) = text.split_at_checked(text.find(is_digit)?)?;
         // A minus sign reverses the order of the digits.

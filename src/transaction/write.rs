@@ -370,7 +370,7 @@ impl Write {
 
     /// Returns whether this is a version guard on a `ConditionCheck`. It writes nothing, and so speaks
     /// for the whole message.
-    pub(crate) fn is_guard_of_message(&self) -> bool {
+    pub(crate) fn guards_whole_message(&self) -> bool {
         self.is_version_guard() && self.kind() == Kind::ConditionCheck
     }
 
@@ -488,7 +488,7 @@ pub(crate) fn table_name(table: &str) -> &str {
 
 /// Describes the write at this index for an error, as in `write 2 of 3 (put on "orders")`. The text
 /// counts from 1.
-pub(crate) fn name_of(position: usize, writes: &[Write]) -> String {
+pub(crate) fn describe_write(position: usize, writes: &[Write]) -> String {
     let number = position.saturating_add(1);
     match writes.get(position) {
         Some(write) if write.is_outbox_row => format!("the row of the outbox ({write:?})"),
@@ -500,9 +500,12 @@ pub(crate) fn name_of(position: usize, writes: &[Write]) -> String {
     }
 }
 
-/// Describes the writes at these indexes, as [`name_of`] does.
-pub(crate) fn names_of(positions: &[usize], writes: &[Write]) -> String {
-    let names: Vec<String> = positions.iter().map(|at| name_of(*at, writes)).collect();
+/// Describes the writes at these indexes, as [`describe_write`] does.
+pub(crate) fn describe_writes(positions: &[usize], writes: &[Write]) -> String {
+    let names: Vec<String> = positions
+        .iter()
+        .map(|at| describe_write(*at, writes))
+        .collect();
     names.join(", ")
 }
 

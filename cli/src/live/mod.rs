@@ -412,13 +412,13 @@ async fn source(
             name: name.to_owned(),
             retention: None,
             view: None,
-            is_of_records: None,
+            reads_own_table: None,
         }),
         Some(("dynamodb", name)) => Source::Stream(Stream {
             name: name.to_owned(),
             retention: Some(Ok(Stream::DEFAULT_RETENTION)),
             view: None,
-            is_of_records: Some(table.clone().map(|table| is_same_table(table, arn))),
+            reads_own_table: Some(table.clone().map(|table| is_same_table(table, arn))),
         }),
         _ => match &found.topics {
             Some(topics) if !topics.is_empty() => Source::Kafka(topics.join(", ")),

@@ -110,7 +110,7 @@ async fn sweep_note(clients: &Clients, table: &str) -> Read<Option<SweepNote>> {
     let found = request.consistent_read(true).send().await;
     let found = found.map_err(cannot(format!("read the relay's last run from {table}")));
     let item = found.map_err(unread)?.item;
-    Ok(item.and_then(|item| SweepNote::of(&item, SystemTime::now())))
+    Ok(item.and_then(|item| SweepNote::from_item(&item, SystemTime::now())))
 }
 
 /// Returns `true` after a recent sweep. Without one, the answer is unknown, because the stack may

@@ -3,7 +3,7 @@
 
 use aws_sdk_sqs::types::Message;
 use lambda_idempotency::SqsBatch;
-pub(super) use lambda_idempotency::internal::record_of as record;
+pub(super) use lambda_idempotency::internal::to_lambda_record as record;
 use serde_json::{Value, json};
 
 use crate::failure::Failure;

@@ -44,7 +44,7 @@ pub(super) enum Request {
     /// The read before the handler, in an attempt without a claim.
     Look,
     /// The read that finds out why a commit was refused.
-    ReadOfRefusal,
+    ReadAfterRefusal,
 }
 
 /// The last record that the store has returned, as far as an attempt's result needs it.
@@ -72,23 +72,23 @@ impl Cause {
 
     /// Keeps the newest error of a request. `None` stands for a timeout, which does not replace an
     /// earlier error, because that error says more.
-    pub(super) fn keep_of_request(&mut self, request: Request, error: Option<StoreError>) {
+    pub(super) fn keep_request_error(&mut self, request: Request, error: Option<StoreError>) {
         if error.is_some() || matches!(self, Self::None) {
             let error = error.unwrap_or_else(|| StoreError::unknown(NO_ANSWER));
             *self = Self::Request(request, error);
         }
     }
 
-    pub(super) fn keep_of_commit(&mut self, error: StoreError, health: StoreHealth) {
+    pub(super) fn keep_commit_error(&mut self, error: StoreError, health: StoreHealth) {
         *self = Self::Commit { error, health };
     }
 
     /// Notes that a commit got no answer. An earlier error of that commit stays, because it says
     /// more. `health` is `None` if the timeout says nothing about the store.
-    pub(super) fn keep_timeout_of_commit(&mut self, health: Option<StoreHealth>) {
+    pub(super) fn keep_commit_timeout(&mut self, health: Option<StoreHealth>) {
         match self {
             Self::Commit { health: known, .. } => *known = health.unwrap_or(*known),
-            _ => self.keep_of_commit(
+            _ => self.keep_commit_error(
                 StoreError::unknown(NO_ANSWER),
                 health.unwrap_or(StoreHealth::NotTested),
             ),
@@ -195,7 +195,7 @@ fn caused_by(cause: Cause) -> Error {
             "the record could not be read, and the work was not started",
             error,
         ),
-        Cause::Request(Request::ReadOfRefusal, error) => Error::new(
+        Cause::Request(Request::ReadAfterRefusal, error) => Error::new(
             ErrorKind::Unknown,
             "DynamoDB rejected the commit, and the record could not be read to see why",
         )

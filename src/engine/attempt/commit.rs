@@ -54,8 +54,8 @@ impl Driver<'_> {
                 // A commit that was submitted for a combined request may never have been sent, so
                 // its timeout says nothing about the store's health.
                 let health = was_sent_alone
-                    .then(|| StoreHealth::of_failed_commit(&request, Failure::Unknown));
-                self.findings.cause.keep_timeout_of_commit(health);
+                    .then(|| StoreHealth::after_failed_commit(&request, Failure::Unknown));
+                self.findings.cause.keep_commit_timeout(health);
                 let next = self.machine.no_answer();
                 self.commit_given_up();
                 next
@@ -166,11 +166,11 @@ impl Driver<'_> {
             CommitAnswer::Committed => CommitReply::Committed,
             CommitAnswer::RecordRefused(view) => match &request.completion {
                 Some(completion) => {
-                    let refusal_of = |record: &_| completion.classify_refusal(record);
-                    CommitReply::RecordRefused(self.observe(view, refusal_of))
+                    let why_blocked = |record: &_| completion.classify_refusal(record);
+                    CommitReply::RecordRefused(self.observe(view, why_blocked))
                 }
                 None => {
-                    self.findings.cause.keep(errors::record_of_none());
+                    self.findings.cause.keep(errors::unexpected_record());
                     CommitReply::Impossible
                 }
             },
@@ -192,8 +192,8 @@ impl Driver<'_> {
                 self.commit
                     .write_sets
                     .note_may_land(failure.may_have_landed());
-                let health = StoreHealth::of_failed_commit(request, failure);
-                self.findings.cause.keep_of_commit(error, health);
+                let health = StoreHealth::after_failed_commit(request, failure);
+                self.findings.cause.keep_commit_error(error, health);
                 CommitReply::Failed(failure)
             }
         };
@@ -227,7 +227,7 @@ impl Driver<'_> {
             } else {
                 FailedCondition::VersionGuard
             }
-        } else if let Some(lost) = LostRace::of(&request.writes, failed, keys) {
+        } else if let Some(lost) = LostRace::detect(&request.writes, failed, keys) {
             // R2. The handler has chosen its alternatives by a read that is outdated.
             self.findings.lost_race = Some(Box::new(lost));
             FailedCondition::WithoutAlternative

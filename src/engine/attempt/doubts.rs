@@ -4,7 +4,7 @@
 //! transaction.
 
 use crate::error::{ConditionError, Doubt, DoubtfulWrite, Error};
-use crate::transaction::write::{Write, name_of};
+use crate::transaction::write::{Write, describe_write};
 
 /// Returns the doubt that fails the message, with the position of its write. `doubts` are those of
 /// the store, about the `failed` ones among `writes`.
@@ -17,7 +17,7 @@ pub(super) fn deciding(
     let guards = writes.iter().enumerate();
     let guards = guards.filter(|(_, write)| write.is_version_guard());
     let (outdated, holding): (Vec<_>, Vec<_>) = guards.partition(|(at, _)| failed.contains(at));
-    let is_of_item = |(_, write): &(usize, &Write)| !write.is_guard_of_message();
+    let is_of_item = |(_, write): &(usize, &Write)| !write.guards_whole_message();
     if outdated.iter().all(is_of_item) && holding.iter().any(is_of_item) {
         doubts.extend(
             outdated
@@ -48,7 +48,7 @@ pub(super) fn error(
     let is_only_condition = writes.iter().filter(|write| write.has_condition()).count() == 1;
     let doubtful = DoubtfulWrite {
         doubt,
-        name: name_of(position, writes),
+        name: describe_write(position, writes),
         is_put_if_newer: write.is_some_and(Write::is_put_if_newer),
         may_get_or_else: write.is_some() && is_only_condition && may_add_or_else,
     };

@@ -10,7 +10,7 @@ use crate::engine::CommittedWrites;
 use crate::error::{ConditionError, Error, ErrorKind};
 use crate::protocol::machine::Mode;
 use crate::store::StoreError;
-use crate::transaction::write::{name_of, names_of};
+use crate::transaction::write::{describe_write, describe_writes};
 use crate::transaction::{TransactionError, Write};
 
 /// Returns the error for a commit that may have been applied. `error` may say that nothing was
@@ -84,7 +84,7 @@ pub(super) fn condition_failed(
         CommittedWrites::Alternative(number) => Some(number),
         CommittedWrites::First | CommittedWrites::Nothing => None,
     };
-    let writes = names_of(failed, writes);
+    let writes = describe_writes(failed, writes);
     ConditionError::NoAlternative {
         writes,
         alternative,
@@ -96,7 +96,7 @@ pub(super) fn item_keeps_changing(failed: &[usize], writes: &[Write]) -> Error {
     let mut changed = failed.to_vec();
     changed.retain(|at| writes.get(*at).is_some_and(Write::has_opposite_condition));
     let error = ConditionError::ItemKeepsChanging {
-        writes: names_of(&changed, writes),
+        writes: describe_writes(&changed, writes),
         restarts: MAX_RESTARTS.into(),
     };
     error.into()
@@ -106,7 +106,7 @@ pub(super) fn item_keeps_changing(failed: &[usize], writes: &[Write]) -> Error {
 /// the rejected write, if the store names one.
 pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreError) -> Error {
     let (what, candidates) = match write {
-        Some(at) => (name_of(at, writes), String::new()),
+        Some(at) => (describe_write(at, writes), String::new()),
         None => ("the transaction".to_owned(), candidates(writes, &error)),
     };
     let may_be_outbox_row = match write {
@@ -137,7 +137,7 @@ fn candidates(writes: &[Write], error: &StoreError) -> String {
         return String::new();
     }
     let listed: Vec<usize> = (0..writes.len().min(MAX_LISTED)).collect();
-    let named = names_of(&listed, writes);
+    let named = describe_writes(&listed, writes);
     match writes.len() {
         1 => format!("; the cause may be in {named}"),
         2..=MAX_LISTED => format!("; the cause may be in one of {named}"),
@@ -150,7 +150,7 @@ fn candidates(writes: &[Write], error: &StoreError) -> String {
 
 /// Returns the error for a store that reports a failed condition on the record, although the commit
 /// had no record. Only a faulty implementation of `Store` does that.
-pub(crate) fn record_of_none() -> Error {
+pub(crate) fn unexpected_record() -> Error {
     Error::new(
         ErrorKind::Unknown,
         "the store answered for a record, but the commit had none; its outcome is unknown",

@@ -18,7 +18,7 @@ use crate::store::StoreError;
 /// Returns the error for a handler that has ended without the results of these steps. Their calls
 /// may have been made.
 pub(crate) fn steps_open(steps: &[StepName]) -> Error {
-    let what = if steps.iter().all(StepName::is_of_earlier_attempt) {
+    let what = if steps.iter().all(StepName::is_from_earlier_attempt) {
         format!("nothing was committed: {}", StepBlocked::skipped(steps))
     } else {
         format!(
@@ -59,7 +59,7 @@ pub(crate) fn step_not_recorded(pending_step: &PendingStep, error: Option<StoreE
 
 /// Returns the error for a handler that was canceled at its deadline, with advice for the likely
 /// cause. `had` is how long the handler ran, and `open` lists its steps that have no result.
-pub(crate) fn handler_out_of_time(
+pub(crate) fn handler_timed_out(
     had: Duration,
     open: &[StepName],
     step_context: &StepContext,
@@ -116,7 +116,7 @@ pub(crate) fn handler_failed(
     failed.with_source(cause)
 }
 
-pub(crate) fn steps_of_another_owner(pending_step: &PendingStep) -> Error {
+pub(crate) fn foreign_steps(pending_step: &PendingStep) -> Error {
     let call = match pending_step.called() {
         None => "this request has made no call",
         Some(_) => "the call of this request was made, and may have to be undone",
@@ -138,7 +138,7 @@ pub(crate) fn with_summary(error: Error, step_context: &StepContext) -> Error {
 
 /// Returns a panic of the user's code as an error.
 pub(crate) fn panicked(whose: &str, payload: Box<dyn Any + Send>) -> Error {
-    let text = panic::text_of(payload.as_ref());
+    let text = panic::message(payload.as_ref());
     let text = without_value(text).unwrap_or_else(|| without_sliced_text(text).to_owned());
     let error = Error::new(ErrorKind::Panic, format!("{whose} panicked: {text}"));
     panic::drop_payload(payload);

@@ -64,7 +64,7 @@ impl Driver<'_> {
             }
             HandlerOutcome::Stopped(next) => return next,
             HandlerOutcome::Failed(error) => {
-                self.watch_blocked_threads(self.error_of(error, &open_steps), took)
+                self.watch_blocked_threads(self.convert_error(error, &open_steps), took)
             }
             HandlerOutcome::Panicked(panic) => {
                 self.watch_blocked_threads(handler_errors::panicked("the handler", panic), took)
@@ -73,7 +73,7 @@ impl Driver<'_> {
                 let threads = &self.engine.threads;
                 let are_blocked = threads.are_blocked_after(TimedOut::Deadline, took);
                 let steps = &self.steps.context;
-                handler_errors::handler_out_of_time(
+                handler_errors::handler_timed_out(
                     took,
                     &open_steps,
                     steps,
@@ -121,7 +121,7 @@ impl Driver<'_> {
         } else if !open_steps.is_empty() {
             let error = handler_errors::steps_open(open_steps);
             return Some(self.commit_nothing(Handled::StepOpen, error));
-        } else if let Some(why) = self.steps.context.refusal_of_commit() {
+        } else if let Some(why) = self.steps.context.why_commit_is_blocked() {
             // A handler that has ignored the error of a blocked step may have decided wrongly.
             let error = handler_errors::step_refused(&why);
             return Some(self.commit_nothing(Handled::StepOpen, error));
@@ -168,7 +168,7 @@ impl Driver<'_> {
         self.machine.on_handled(handled)
     }
 
-    fn error_of(&self, error: WorkError, open_steps: &[StepName]) -> Error {
+    fn convert_error(&self, error: WorkError, open_steps: &[StepName]) -> Error {
         match error {
             WorkError::Handler(error) => {
                 handler_errors::handler_failed(error, open_steps, &self.steps.context)

@@ -148,7 +148,7 @@ impl Driver<'_> {
             lease: Lease::until_millis(lease_end.millis),
             expiration: expiration.max(ends_with_the_lease),
             fingerprint: self.record.fingerprints.to_store.clone(),
-            of_whole_payload: self.record.fingerprints.of_whole_payload.clone(),
+            whole_payload_fingerprint: self.record.fingerprints.whole_payload_fingerprint.clone(),
             now,
             steps,
         }
@@ -191,9 +191,9 @@ impl Driver<'_> {
     pub(super) fn keep_read_error(&mut self, read_for: ReadFor, error: Option<StoreError>) {
         let cause = &mut self.findings.cause;
         match read_for {
-            ReadFor::RefusedClaim => cause.keep_of_request(Request::Claim, error),
-            ReadFor::Look => cause.keep_of_request(Request::Look, error),
-            ReadFor::RefusedCommit => cause.keep_of_request(Request::ReadOfRefusal, error),
+            ReadFor::RefusedClaim => cause.keep_request_error(Request::Claim, error),
+            ReadFor::Look => cause.keep_request_error(Request::Look, error),
+            ReadFor::RefusedCommit => cause.keep_request_error(Request::ReadAfterRefusal, error),
             ReadFor::Outcome if !self.machine.commit_was_sent() => cause.keep_unread_outcome(error),
             // These reads follow an earlier failure, which stays the one to report.
             ReadFor::Outcome | ReadFor::RefusedRelease => {}
@@ -201,7 +201,9 @@ impl Driver<'_> {
     }
 
     pub(super) fn keep_claim_error(&mut self, error: Option<StoreError>) {
-        self.findings.cause.keep_of_request(Request::Claim, error);
+        self.findings
+            .cause
+            .keep_request_error(Request::Claim, error);
     }
 
     pub(super) fn note_failed_read(&mut self) {
@@ -218,7 +220,7 @@ impl Driver<'_> {
         let reply = match outcome {
             RequestOutcome::NoTime => return self.no_time(),
             RequestOutcome::NoAnswer => {
-                let health = StoreHealth::of_failed_request(Failure::Unknown);
+                let health = StoreHealth::after_failed_request(Failure::Unknown);
                 self.findings.health.note(health);
                 return self.machine.no_answer();
             }
@@ -297,18 +299,18 @@ impl Driver<'_> {
     }
 
     /// Reduces a record that the store has returned to the facts on which the machine decides, and
-    /// keeps what the attempt's result needs. `refusal_of` tells why the record fails the condition
+    /// keeps what the attempt's result needs. `why_blocked` tells why the record fails the condition
     /// of the request.
     pub(super) fn observe(
         &mut self,
         view: RecordView,
-        refusal_of: impl FnOnce(&Record) -> Refusal,
+        why_blocked: impl FnOnce(&Record) -> Refusal,
     ) -> ObservedRecord {
         match view {
             RecordView::Record(record) => {
                 let now = Moment::at(self.now());
                 let is_past = !record.is_held_by(&self.record.token) && record.is_free(now);
-                let refusal = refusal_of(&record);
+                let refusal = why_blocked(&record);
                 if refusal == Refusal::AlreadyApplied && !record.is_completed() {
                     // This claim was already applied when it was first sent, but the reply was
                     // lost. The attempt holds the key, and continues with the record's steps.

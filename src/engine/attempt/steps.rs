@@ -158,7 +158,7 @@ impl<'e> Driver<'e> {
                                 then: AfterWrite::Record(result),
                                 ..
                             },
-                        ) if !recorder.steps.are_of_another(&record.steps) => {
+                        ) if !recorder.steps.belong_to_another(&record.steps) => {
                             self.send_result(recorder, *result)
                         }
                         _ => {}
@@ -229,9 +229,9 @@ impl<'e> Driver<'e> {
             // S3. Another client or event has saved steps under this key in the meantime. Neither
             // may get the other's results.
             RequestOutcome::Answered(StepAnswer::Recorded(record))
-                if recorder.steps.are_of_another(&record.steps) =>
+                if recorder.steps.belong_to_another(&record.steps) =>
             {
-                return self.give_up(handler_errors::steps_of_another_owner(&pending_step));
+                return self.give_up(handler_errors::foreign_steps(&pending_step));
             }
             RequestOutcome::Answered(StepAnswer::Recorded(record)) => {
                 self.findings.health.note(StoreHealth::Works);
@@ -260,8 +260,8 @@ impl<'e> Driver<'e> {
             }
             RequestOutcome::Answered(StepAnswer::Refused(view)) => {
                 self.findings.health.note(StoreHealth::Works);
-                let refusal_of = |record: &_| request.classify_refusal(record);
-                StepReply::Refused(self.observe(view, refusal_of))
+                let why_blocked = |record: &_| request.classify_refusal(record);
+                StepReply::Refused(self.observe(view, why_blocked))
             }
             RequestOutcome::Answered(StepAnswer::Failed(error)) => {
                 let failure = error.failure();

@@ -176,7 +176,7 @@ impl WriteSets {
         if let Some(request) = self.request.take()
             && self.may_land
         {
-            self.earlier.push((refused, data_of(request)));
+            self.earlier.push((refused, into_result(request)));
         }
         self.may_land = false;
         let number = self.number;
@@ -201,7 +201,7 @@ impl WriteSets {
             data: self
                 .request
                 .take()
-                .and_then(data_of)
+                .and_then(into_result)
                 .or_else(|| self.unrecorded.take()),
             write_set: self.current,
         }
@@ -211,7 +211,7 @@ impl WriteSets {
     /// The stored result `data` tells which write set was applied: the current one if it may have
     /// been applied and its result matches, and otherwise the latest earlier one that matches.
     pub(super) fn already_committed(&mut self, data: Option<String>) -> Success {
-        let last = self.request.take().and_then(data_of);
+        let last = self.request.take().and_then(into_result);
         let write_set = if self.may_land && is_same(&last, &data) {
             self.current
         } else {
@@ -233,6 +233,6 @@ fn is_same(result: &Option<String>, stored: &Option<String>) -> bool {
     result == stored || canonical(result).is_some_and(|form| Some(form) == canonical(stored))
 }
 
-fn data_of(mut request: Arc<CommitRequest>) -> Option<String> {
+fn into_result(mut request: Arc<CommitRequest>) -> Option<String> {
     Arc::make_mut(&mut request).completion.as_mut()?.data.take()
 }

@@ -43,7 +43,7 @@ pub(in crate::engine) struct GroupReply {
 }
 
 impl GroupReply {
-    fn of(answer: CommitAnswer, may_land: bool) -> Self {
+    fn from_answer(answer: CommitAnswer, may_land: bool) -> Self {
         Self {
             answer: Some(answer),
             may_land,
@@ -92,7 +92,8 @@ impl Engine {
             }
             // C2. Each round has its own sums, of the commits that are still in the group.
             let commits = group.iter().map(|waiting| Arc::clone(&waiting.request));
-            let Some(request) = SummedGroup::of(commits.collect(), &self.key_attributes) else {
+            let Some(request) = SummedGroup::combine(commits.collect(), &self.key_attributes)
+            else {
                 break;
             };
             let answer = self.send_group(&request, &group, until, &mut may_land);
@@ -123,7 +124,9 @@ impl Engine {
                     let mut answers = answers.into_iter();
                     for waiting in group {
                         match answers.next().flatten() {
-                            Some(answer) => waiting.answer(GroupReply::of(answer, may_land)),
+                            Some(answer) => {
+                                waiting.answer(GroupReply::from_answer(answer, may_land))
+                            }
                             None => rest.push(waiting),
                         }
                     }
@@ -204,6 +207,6 @@ fn is_conflict_on_sum(summed: &SummedGroup, error: &StoreError) -> bool {
 
 fn answer_all(group: Vec<WaitingCommit>, may_land: bool, answer: impl Fn() -> CommitAnswer) {
     for waiting in group {
-        waiting.answer(GroupReply::of(answer(), may_land));
+        waiting.answer(GroupReply::from_answer(answer(), may_land));
     }
 }

@@ -199,7 +199,7 @@ impl GroupDriver<'_> {
         if let Err(payload) = driven.await {
             tracing::error!(
                 "grouping panicked: {}; each message claims and commits alone",
-                panic::text_of(payload.as_ref())
+                panic::message(payload.as_ref())
             );
             panic::drop_payload(payload);
         }
@@ -275,7 +275,7 @@ fn is_over(timer: &mut Pin<Box<dyn Future<Output = ()> + Send>>, cx: &mut Contex
 
 /// Turns a panic of the store into an error. The request may have been applied before the panic.
 pub(super) fn store_panicked(payload: Box<dyn Any + Send>) -> StoreError {
-    let text = panic::text_of(payload.as_ref());
+    let text = panic::message(payload.as_ref());
     let error = StoreError::new(Failure::Unclassified, format!("the store panicked: {text}"));
     panic::drop_payload(payload);
     error

@@ -32,7 +32,7 @@ pub(super) fn pack(waiting: Vec<WaitingCommit>, engine: &Engine, locks: &ItemLoc
         let writes = &commit.request.writes;
         let actions = writes.iter().map(|write| {
             Some(Action {
-                item: ItemHash::of(write, writes, &engine.key_attributes)?,
+                item: ItemHash::for_write(write, writes, &engine.key_attributes)?,
                 can_be_summed: write.can_be_summed(),
             })
         });
@@ -42,7 +42,7 @@ pub(super) fn pack(waiting: Vec<WaitingCommit>, engine: &Engine, locks: &ItemLoc
             false => (&mut free, &mut of_free),
             true => (&mut locked, &mut of_locked),
         };
-        let at = packing.place(Size::of(&commit.request), actions.as_deref());
+        let at = packing.place(Size::measure(&commit.request), actions.as_deref());
         groups.resize_with(packing.transactions(), Packed::default);
         if let Some(group) = groups.get_mut(at) {
             group.items.extend(items());
@@ -61,13 +61,13 @@ struct Size {
 }
 
 impl Size {
-    fn of(commit: &CommitRequest) -> Self {
+    fn measure(commit: &CommitRequest) -> Self {
         let result = commit.completion.as_ref().and_then(|c| c.data.as_ref());
         Self {
             actions: 1 + commit.writes.len(),
             bytes: RECORD_OVERHEAD_BYTES
                 + result.map_or(0, String::len)
-                + limits::bytes_of(&commit.writes),
+                + limits::writes_size(&commit.writes),
         }
     }
 }

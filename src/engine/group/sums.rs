@@ -27,7 +27,10 @@ type Place = (usize, usize);
 
 impl SummedGroup {
     /// Builds the request for these commits. Returns `None` if a sum does not fit into a number.
-    pub(super) fn of(mut commits: Vec<Arc<CommitRequest>>, keys: &KeyAttributes) -> Option<Self> {
+    pub(super) fn combine(
+        mut commits: Vec<Arc<CommitRequest>>,
+        keys: &KeyAttributes,
+    ) -> Option<Self> {
         let client_token = FencingToken::random().as_str().to_owned();
         let mut summed = BTreeSet::new();
         let mut sums = Vec::new();

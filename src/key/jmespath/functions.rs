@@ -44,7 +44,7 @@ pub(super) fn register(runtime: &mut Runtime) {
     let text = ArgumentType::Union(vec![ArgumentType::String, ArgumentType::Null]);
     add_with(
         runtime,
-        narrow::PARTS_OF_JSON,
+        narrow::JSON_PARTS,
         vec![text, ArgumentType::Array],
         |text, paths| match (
             text.as_string(),

@@ -14,13 +14,13 @@ use crate::json::{Raw, without_bom};
 
 /// The name of the internal variant of `powertools_json` whose second argument lists the paths to
 /// decode. The name contains spaces, so a user's expression can't call it.
-pub(super) const PARTS_OF_JSON: &str = "parts of JSON";
+pub(super) const JSON_PARTS: &str = "parts of JSON";
 
-/// The most values that are decoded from a text of more than [`LARGEST_BODY`]. They can take about
+/// The most values that are decoded from a text of more than [`MAX_BODY_BYTES`]. They can take about
 /// 60 MB, and a packed body of 64 KB can hold millions.
-const MOST_VALUES: usize = 200_000;
+const MAX_VALUES: usize = 200_000;
 /// The largest message of SQS. Only an unpacked text is longer.
-const LARGEST_BODY: usize = 1024 * 1024;
+const MAX_BODY_BYTES: usize = 1024 * 1024;
 
 const NOT_JSON: &str = "its argument is not JSON, or has half of a surrogate pair";
 const TOO_MANY_VALUES: &str = "the expression reads more than 200,000 values from a text of more \
@@ -64,7 +64,7 @@ fn needs(ast: &mut Ast, used: Vec<Path>) -> Vec<Path> {
         Ast::Function { name, args, offset } => {
             let needed = args.iter_mut().flat_map(all).collect();
             if name == "powertools_json" {
-                *name = PARTS_OF_JSON.to_owned();
+                *name = JSON_PARTS.to_owned();
                 let path = |path: Path| Variable::Array(path).into();
                 args.push(Ast::Literal {
                     offset: *offset,
@@ -84,8 +84,8 @@ fn needs(ast: &mut Ast, used: Vec<Path>) -> Vec<Path> {
 /// of `paths`. The error is the reason, for the text of an error.
 pub(super) fn from_json(text: &str, paths: &[&[Rcvar]]) -> Result<Rcvar, &'static str> {
     let json = serde_json::from_str(without_bom(text)).map_err(|_| NOT_JSON)?;
-    let mut values_left = if text.len() > LARGEST_BODY {
-        MOST_VALUES
+    let mut values_left = if text.len() > MAX_BODY_BYTES {
+        MAX_VALUES
     } else {
         usize::MAX
     };

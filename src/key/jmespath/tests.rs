@@ -44,7 +44,7 @@ const BODY: &str = r#"{
 
 fn key(expression: &str) -> Result<String, ErrorKind> {
     let key = Key::jmespath(expression).unwrap();
-    match key.of(&delivery(BODY)) {
+    match key.extract(&delivery(BODY)) {
         Ok(RecordKey::Own(text)) => Ok(text),
         Ok(_) => panic!("not its own key"),
         Err(error) => Err(error.kind()),
@@ -115,7 +115,7 @@ fn a_multi_select_list_is_the_same_key_as_parts() {
         Key::body("/n").unwrap(),
         Key::message_id(),
     ]);
-    let Ok(RecordKey::Own(parts)) = parts.of(&delivery(BODY)) else {
+    let Ok(RecordKey::Own(parts)) = parts.extract(&delivery(BODY)) else {
         panic!("the parts are a key");
     };
     let several = "[powertools_json(body).order.tenant, powertools_json(body).n, messageId]";
@@ -158,7 +158,7 @@ fn what_can_not_be_a_key_is_not_a_missing_key() {
         assert_eq!(key(expression), Err(ErrorKind::InvalidKey), "{expression}");
     }
     let key = Key::jmespath("powertools_json(body).id").unwrap();
-    let error = key.of(&delivery("secret")).map(|_| ()).unwrap_err();
+    let error = key.extract(&delivery("secret")).map(|_| ()).unwrap_err();
     assert!(!error.to_string().contains("secret"), "{error}");
     assert!(error.to_string().contains("is not JSON"), "{error}");
 }
@@ -190,7 +190,7 @@ fn a_small_text_can_not_be_unpacked_to_gigabytes() {
     }
     let body = STANDARD.encode(encoder.finish().unwrap());
     let key = Key::jmespath("powertools_base64_gzip(body)").unwrap();
-    let error = key.of(&delivery(&body)).map(|_| ()).unwrap_err();
+    let error = key.extract(&delivery(&body)).map(|_| ()).unwrap_err();
     assert!(error.to_string().contains("16 MiB"), "{error}");
 }
 
@@ -204,7 +204,7 @@ fn a_large_packed_array_can_be_indexed_but_not_read_whole() {
         let body = STANDARD.encode(encoder.finish().unwrap());
         let expression = format!("powertools_json(powertools_base64_gzip(body)){rest}");
         let key = Key::jmespath(&expression).unwrap();
-        key.of(&delivery(&body)).map(|key| match key {
+        key.extract(&delivery(&body)).map(|key| match key {
             RecordKey::Own(text) => text,
             _ => panic!("not its own key"),
         })
@@ -270,14 +270,14 @@ fn a_choice_of_multi_selects_is_a_key() {
         "powertools_json(body).refund.[tenant, id] || powertools_json(body).[order.tenant, id]";
     assert_eq!(key(choice).as_deref(), Ok("t-1#b-1"));
     let mixed = Key::jmespath("[messageId, messageId] || messageId").unwrap();
-    let error = mixed.of(&delivery(BODY)).err().unwrap();
+    let error = mixed.extract(&delivery(BODY)).err().unwrap();
     assert!(error.to_string().contains("`[a, b || c]`"));
 }
 
 #[test]
 fn an_expression_that_finds_nothing_is_told_what_it_can_use() {
     for expression in ["body.id", "[awsRegion, messageId]"] {
-        let key = Key::jmespath(expression).unwrap().of(&delivery(BODY));
+        let key = Key::jmespath(expression).unwrap().extract(&delivery(BODY));
         let error = key.map(drop).unwrap_err().to_string();
         assert!(error.contains("text without `powertools_json`"), "{error}");
     }

@@ -157,7 +157,7 @@ impl Key {
             KeyKind::Attribute(name) => {
                 // A `Number` stays as it was sent, because the event has it as a string.
                 let sent = extract::attribute(delivery, name)?.map(|(text, _)| text);
-                present(sent, &extract::place_of_attribute(name))?
+                present(sent, &extract::attribute_place(name))?
             }
             _ => self.text(delivery)?,
         };
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn the_record_has_their_id() {
-        let id = |key: Result<Key, Error>| match key.unwrap().of(&delivery()).unwrap() {
+        let id = |key: Result<Key, Error>| match key.unwrap().extract(&delivery()).unwrap() {
             RecordKey::Shared(id, _) => id,
             RecordKey::Own(_) => panic!("not a shared record"),
         };
@@ -228,7 +228,7 @@ mod tests {
         ] {
             for selector in [nothing.clone(), Key::parts([body("/id"), nothing])] {
                 let key = Key::powertools_typescript("f", selector).unwrap();
-                let error = key.of(&delivery()).map(|_| ()).unwrap_err();
+                let error = key.extract(&delivery()).map(|_| ()).unwrap_err();
                 assert_eq!(error.kind(), ErrorKind::MissingKey, "{key:?}");
             }
         }
@@ -243,7 +243,7 @@ mod tests {
             assert!(error.to_string().contains("selector Key::p"), "{error}");
         }
         // It has no text that could be a key.
-        let error = Key::parts([shared()]).of(&delivery()).map(|_| ());
+        let error = Key::parts([shared()]).extract(&delivery()).map(|_| ());
         assert_eq!(error.unwrap_err().kind(), ErrorKind::InvalidKey);
     }
 }

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::panic::Location;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::entries::names_of_results;
+use super::entries::result_names;
 use super::states::StepStates;
 use super::unchosen_key::UnchosenKey;
 use super::{Lineage, ParkedAge, RecordedSteps, RunFailure, StepBlocked, StepName};
@@ -67,9 +67,9 @@ impl StepStorage {
         Self::NoRecord(Box::default())
     }
 
-    pub(crate) fn of_test() -> Self {
+    pub(crate) fn for_test() -> Self {
         let mut step_states = StepStates::default();
-        step_states.is_of_test = true;
+        step_states.is_in_test = true;
         Self::NoRecord(Box::new(Mutex::new(step_states)))
     }
 
@@ -140,7 +140,7 @@ impl StepContext {
         let mut open = step_states.end();
         open.extend(self.required_but_skipped(&step_states));
         drop(step_states);
-        open.extend(self.steps_of_unreached_runs());
+        open.extend(self.unreached_run_steps());
         open
     }
 
@@ -168,27 +168,27 @@ impl StepContext {
 
     /// Returns why `call`, a step or a `run`, may not begin. If an earlier step has ended without a
     /// result, the new call might be a second charge in place of the first (S4.6).
-    pub(super) fn refusal_of(&self, call: &dyn Display) -> Option<StepBlocked> {
-        let after_run = || Some(self.refusal_after_run()?.of_call(call));
-        self.lasting_refusal_of(call).or_else(after_run)
+    pub(super) fn why_blocked(&self, call: &dyn Display) -> Option<StepBlocked> {
+        let after_run = || Some(self.refusal_after_run()?.for_call(call));
+        self.why_blocked_for_good(call).or_else(after_run)
     }
 
     /// Returns why `call` may not begin for the rest of this attempt: a step of this handler, or of
-    /// a handler around it, was refused or dropped halfway. Unlike [`Self::refusal_of`], this
+    /// a handler around it, was refused or dropped halfway. Unlike [`Self::why_blocked`], this
     /// ignores failed `run`s, which the handler can repeat.
-    pub(super) fn lasting_refusal_of(&self, call: &dyn Display) -> Option<StepBlocked> {
+    pub(super) fn why_blocked_for_good(&self, call: &dyn Display) -> Option<StepBlocked> {
         if let Some(refusal) = self.refused_step() {
-            return Some(refusal.of_call(call));
+            return Some(refusal.for_call(call));
         }
         if let Some(refusal) = self
             .parent()
-            .and_then(|parent| parent.lasting_refusal_of(call))
+            .and_then(|parent| parent.why_blocked_for_good(call))
         {
             return Some(refusal);
         }
         let step_states = self
             .step_states()
-            .filter(|step_states| !step_states.is_of_test)?;
+            .filter(|step_states| !step_states.is_in_test)?;
         let abandoned = step_states.abandoned()?;
         Some(StepBlocked {
             why: format!(
@@ -254,11 +254,13 @@ impl StepContext {
                 .step_states()
                 .map_or_else(Vec::new, |step_states| step_states.delivered());
         };
-        let name_of = |text: &String| match step_states.made(text) {
+        let describe_write = |text: &String| match step_states.made(text) {
             Some(name) => name.clone(),
             None => self.name(text.clone(), None),
         };
-        names_of_results(&step_states.stored).map(name_of).collect()
+        result_names(&step_states.stored)
+            .map(describe_write)
+            .collect()
     }
 
     pub(super) fn name(

@@ -30,7 +30,7 @@ pub(super) fn is_note(entry: &str) -> bool {
 
 /// Returns the names of the steps that have a result. Labels, which share the map with the results
 /// but hold only facts about the steps, are left out.
-pub(crate) fn names_of_results(stored: &StepResults) -> impl Iterator<Item = &String> {
+pub(crate) fn result_names(stored: &StepResults) -> impl Iterator<Item = &String> {
     stored.keys().filter(|name| !name.starts_with(LABEL))
 }
 

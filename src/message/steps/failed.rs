@@ -10,7 +10,7 @@ use super::{RunFailure, StepBlocked, StepContext, StepName};
 impl StepContext {
     /// Returns the error that blocks this step's call because a step has failed (S8.1). A step that
     /// has failed itself may be repeated, unless a step of a surrounding handler has failed, too.
-    pub(super) fn refusal_of_step_after_failure(&self, step: &StepName) -> Option<StepBlocked> {
+    pub(super) fn step_refusal_after_failure(&self, step: &StepName) -> Option<StepBlocked> {
         let is_made_again = self.step_states()?.has_failed(&step.text);
         if is_made_again {
             self.parent()?.refusal_after_failure(step)
@@ -37,7 +37,7 @@ impl StepContext {
 
     /// Returns why the handler's transaction may not be committed: a step was refused, or has failed
     /// (S4.1, S8.1). The caller checks for open steps separately.
-    pub(crate) fn refusal_of_commit(&self) -> Option<StepBlocked> {
+    pub(crate) fn why_commit_is_blocked(&self) -> Option<StepBlocked> {
         self.refusal().or_else(|| {
             self.ancestors().find_map(|step_context| {
                 let step_states = step_context.step_states()?;

@@ -37,10 +37,10 @@ impl<F> Step<F> {
     /// ```
     /// # use std::time::Duration;
     /// # use lambda_idempotency::{HandlerError, Message};
-    /// # async fn price_of(article: &str) -> std::io::Result<u64> { Ok(1) }
+    /// # async fn look_up_price(article: &str) -> std::io::Result<u64> { Ok(1) }
     /// # async fn handle(message: Message<String>) -> Result<(), HandlerError> {
     /// let price = message
-    ///     .step("price", |_| price_of(&message.body))
+    ///     .step("price", |_| look_up_price(&message.body))
     ///     .repeat_within(Duration::MAX)
     ///     .await?;
     /// # Ok(()) }

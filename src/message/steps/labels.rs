@@ -21,8 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::entries::{LABEL, is_note, names_of_results};
-use crate::protocol::hash::sha256_of;
+use super::entries::{LABEL, is_note, result_names};
+use crate::protocol::hash::sha256;
 use crate::protocol::record::{Moment, Record, StepResults};
 
 const TOGETHER: &str = "together#";
@@ -114,17 +114,17 @@ pub struct StepTimes {
 }
 
 /// Returns the name without the time of the step's label of this `kind`: [`BEGUN`] or [`AGAIN`].
-fn label_of(kind: &str, name: &str) -> String {
-    format!("{kind}{:.32}", sha256_of(name))
+fn make_label(kind: &str, name: &str) -> String {
+    format!("{kind}{:.32}", sha256(name))
 }
 
 /// Returns the time and the value of each label of this `kind` about the step `name`.
-fn labels_of<'s>(
+fn find_labels<'s>(
     stored: &'s StepResults,
     kind: &str,
     name: &str,
 ) -> impl Iterator<Item = (Option<u64>, &'s String)> + use<'s> {
-    let label = label_of(kind, name);
+    let label = make_label(kind, name);
     let from_label = stored.range(label.clone()..);
     from_label.map_while(move |(entry, json)| {
         let time = entry.strip_prefix(&label)?.strip_prefix('#');
@@ -132,7 +132,7 @@ fn labels_of<'s>(
     })
 }
 
-fn value_of(name: &str, end: StepEnd) -> String {
+fn encode_value(name: &str, end: StepEnd) -> String {
     serde_json::json!({ name: end }).to_string()
 }
 
@@ -140,14 +140,14 @@ fn value_of(name: &str, end: StepEnd) -> String {
 /// This entry is written before the step's call (S7.1).
 pub(super) fn begun_entry(name: &str, first_call: Option<u64>) -> (String, String) {
     let time = first_call.map(|seconds| format!("#{seconds}"));
-    let entry = label_of(BEGUN, name) + time.as_deref().unwrap_or_default();
-    (entry, value_of(name, StepEnd::Open))
+    let entry = make_label(BEGUN, name) + time.as_deref().unwrap_or_default();
+    (entry, encode_value(name, StepEnd::Open))
 }
 
 /// Returns whether the attempt's own record says that the step `name` has begun. An entry that
 /// [`for_redrive`] has taken from a parked record does not count.
 pub(super) fn has_begun_entry(stored: &StepResults, name: &str) -> bool {
-    labels_of(stored, BEGUN, name).any(|(_, json)| *json == value_of(name, StepEnd::Open))
+    find_labels(stored, BEGUN, name).any(|(_, json)| *json == encode_value(name, StepEnd::Open))
 }
 
 pub(super) fn is_begun_entry(entry: &str) -> bool {
@@ -157,7 +157,7 @@ pub(super) fn is_begun_entry(entry: &str) -> bool {
 /// Returns the steps that the record names: those with a result, and those stored as
 /// `StepEnd::Open`. An attempt has to run all of them before it begins a new step (S9).
 pub(super) fn named(stored: &StepResults) -> BTreeSet<String> {
-    let mut names: BTreeSet<_> = names_of_results(stored).cloned().collect();
+    let mut names: BTreeSet<_> = result_names(stored).cloned().collect();
     for attempt_labels in AttemptLabels::all(stored) {
         names.extend(attempt_labels.ended(|end| end == StepEnd::Open).cloned());
     }
@@ -200,7 +200,7 @@ fn mentioned(stored: &StepResults) -> impl Iterator<Item = String> {
 
 /// Returns the times of a step, or `None` if no attempt has begun it.
 pub(super) fn times(stored: &StepResults, name: &str) -> Option<StepTimes> {
-    let of_kind = |kind| labels_of(stored, kind, name).filter_map(|(time, _)| time);
+    let of_kind = |kind| find_labels(stored, kind, name).filter_map(|(time, _)| time);
     mentioned(stored)
         .any(|begun| begun == name)
         .then(|| StepTimes {
@@ -273,10 +273,11 @@ impl Record {
     pub fn allow_calls_again(&mut self, now: Moment) -> BTreeSet<String> {
         let names = self.steps_without_result();
         for name in &names {
-            let label = label_of(AGAIN, name);
+            let label = make_label(AGAIN, name);
             self.steps.retain(|entry, _| !entry.starts_with(&label));
             let entry = format!("{label}#{}", now.seconds);
-            self.steps.insert(entry, value_of(name, StepEnd::Undecided));
+            self.steps
+                .insert(entry, encode_value(name, StepEnd::Undecided));
         }
         names
     }

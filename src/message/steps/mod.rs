@@ -19,6 +19,7 @@
 //! later attempt has to *reach* that step, by running a step of the same name (`waiting.rs`). A
 //! `run` is a call to `Idempotency::run`. Tags such as S4 are rules in `docs/design.md`.
 
+mod blocked;
 mod context;
 mod entries;
 mod failed;
@@ -31,7 +32,6 @@ mod noted_runs;
 mod outcome;
 mod parked_age;
 mod recorded;
-mod refusal;
 mod run_failure;
 mod states;
 mod step;
@@ -40,9 +40,10 @@ mod unchosen_key;
 mod waiting;
 mod window;
 
+pub(crate) use self::blocked::StepBlocked;
 pub(crate) use self::context::{StepContext, StepStorage};
 pub use self::entries::MAX_RESULT_BYTES;
-pub(crate) use self::entries::names_of_results;
+pub(crate) use self::entries::result_names;
 pub use self::future::Step;
 pub use self::labels::StepTimes;
 pub(crate) use self::lineage::Lineage;
@@ -51,7 +52,6 @@ pub use self::name::hashed_step_name;
 pub(crate) use self::nested_run::OpenRun;
 pub(crate) use self::parked_age::ParkedAge;
 pub(crate) use self::recorded::{AfterWrite, PendingStep, RecordedSteps, StepWrite};
-pub(crate) use self::refusal::StepBlocked;
 use self::run_failure::RunFailure;
 pub(crate) use self::step::OpenStep;
 #[cfg(feature = "sqs")]

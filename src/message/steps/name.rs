@@ -7,7 +7,7 @@
 use std::fmt;
 use std::panic::Location;
 
-use crate::protocol::hash::sha256_of;
+use crate::protocol::hash::sha256;
 
 /// The name of a step, and its place in the user's code.
 #[derive(Clone)]
@@ -23,7 +23,7 @@ pub(crate) struct StepName {
 }
 
 impl StepName {
-    pub(crate) fn is_of_earlier_attempt(&self) -> bool {
+    pub(crate) fn is_from_earlier_attempt(&self) -> bool {
         self.location.is_none()
     }
 
@@ -42,7 +42,7 @@ impl StepName {
 /// Returns what errors and logs show in place of the name of a step.
 #[must_use]
 pub fn hashed_step_name(name: &str) -> String {
-    format!("sha256:{:.8}", sha256_of(name))
+    format!("sha256:{:.8}", sha256(name))
 }
 
 impl fmt::Display for StepName {

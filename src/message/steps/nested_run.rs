@@ -23,7 +23,7 @@ use crate::protocol::retention::Retention;
 
 /// The most `run`s that can be inside each other. Each of them adds to the stack of its task, which
 /// has 2 MB on a thread of Tokio, and an overflow aborts the whole process.
-const MOST_LEVELS: u8 = 8;
+const MAX_DEPTH: u8 = 8;
 
 tokio::task_local! {
     static CURRENT_HANDLER: Arc<StepContext>;
@@ -203,16 +203,16 @@ impl<'a> OpenRun<'a> {
             // blocked only by what no retry can repair.
             let refusal = match run.failure {
                 Some(failure) if failure >= RunFailure::Permanent => {
-                    parent.lasting_refusal_of(&"the `run`")
+                    parent.why_blocked_for_good(&"the `run`")
                 }
-                _ => parent.refusal_of(&"the `run`"),
+                _ => parent.why_blocked(&"the `run`"),
             };
             let refusal = refusal.or_else(|| parent.refusal_after_failure(&"the `run`"));
             refusal.map_or(Ok(()), Err)?;
         }
-        if run.lineage.depth > MOST_LEVELS {
+        if run.lineage.depth > MAX_DEPTH {
             return Err(StepBlocked::for_now(format!(
-                "the `run` was not begun, because at most {MOST_LEVELS} `run`s can be inside each \
+                "the `run` was not begun, because at most {MAX_DEPTH} `run`s can be inside each \
                  other. Call them one after the other, for example in a loop instead of a recursion"
             )));
         }
@@ -235,7 +235,8 @@ impl<'a> OpenRun<'a> {
     /// Fails if the key of this `run` would change when SQS redrives the message around it. No handler
     /// may then commit, because the work of the `run` would be lost.
     pub(crate) fn refuse_unstable_key(&self, key: &str) -> Result<(), Error> {
-        let Some(why) = (self.handlers()).find_map(|handler| handler.refusal_of_key(key)) else {
+        let Some(why) = (self.handlers()).find_map(|handler| handler.why_key_is_unstable(key))
+        else {
             return Ok(());
         };
         self.refuse_handlers(&why);

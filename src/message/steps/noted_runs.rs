@@ -9,15 +9,15 @@
 
 use super::entries::{MAX_RESULT_BYTES, NOTE, is_note};
 use super::{RecordedSteps, StepContext, StepName, labels};
-use crate::protocol::hash::sha256_of;
+use crate::protocol::hash::sha256;
 use crate::protocol::record::{Moment, Record, StepResults};
 
 /// The most notes that one request removes. An expression of DynamoDB holds 4 KB.
-const MOST_REMOVED: usize = 100;
+const MAX_REMOVED_NOTES: usize = 100;
 
 /// Returns the name of the entry that notes the `run` with this record.
-fn note_of(record_id: &str) -> String {
-    format!("{NOTE}{:.32}", sha256_of(record_id))
+fn note_name(record_id: &str) -> String {
+    format!("{NOTE}{:.32}", sha256(record_id))
 }
 
 fn noted_in(stored: &StepResults) -> Vec<String> {
@@ -55,7 +55,7 @@ impl RecordedSteps {
     }
 
     fn outdate_note(&self, record_id: &str) {
-        let (note, mut step_states) = (note_of(record_id), self.step_states());
+        let (note, mut step_states) = (note_name(record_id), self.step_states());
         if step_states.stored.contains_key(&note) {
             step_states.outdated_notes.insert(note);
         }
@@ -69,7 +69,7 @@ impl RecordedSteps {
         let mut step_states = self.step_states();
         let outdated: Vec<String> = (step_states.stored.keys())
             .filter(|note| *note != entry && step_states.outdated_notes.contains(*note))
-            .take(MOST_REMOVED)
+            .take(MAX_REMOVED_NOTES)
             .cloned()
             .collect();
         for note in &outdated {
@@ -89,7 +89,7 @@ impl StepContext {
         };
         let record = &own.record;
         let noting = || async {
-            let entry = note_of(&record.id);
+            let entry = note_name(&record.id);
             let id = serde_json::Value::from(&*record.id).to_string();
             let around: Vec<_> = parent.steps_in(record.table.as_deref()).collect();
             for steps in around {
@@ -126,7 +126,7 @@ impl StepContext {
     }
 
     /// Returns the steps of the unfinished `run`s that the handler has not reached.
-    pub(super) fn steps_of_unreached_runs(&self) -> Vec<StepName> {
+    pub(super) fn unreached_run_steps(&self) -> Vec<StepName> {
         let Some(step_states) = self.step_states() else {
             return Vec::new();
         };

@@ -7,7 +7,7 @@ use crate::error::{OpenSteps, Refused, StepOutcome, Unsettled};
 
 impl StepContext {
     pub(crate) fn outcome(&self, open: &[StepName]) -> StepOutcome {
-        let open_steps = if open.iter().any(StepName::is_of_earlier_attempt) {
+        let open_steps = if open.iter().any(StepName::is_from_earlier_attempt) {
             Some(OpenSteps::Skipped)
         } else {
             (!open.is_empty() || self.has_call_in_doubt()).then_some(OpenSteps::Begun)
@@ -34,7 +34,7 @@ impl StepContext {
     /// taken effect, or the crate has refused a step for a temporary reason. The handler may have
     /// mistaken either error for the provider's answer.
     pub(crate) fn unsettled(&self, open: &[StepName]) -> Option<Unsettled> {
-        if !open.iter().all(StepName::is_of_earlier_attempt) {
+        if !open.iter().all(StepName::is_from_earlier_attempt) {
             let names = StepName::list(open);
             Some(Unsettled::OpenSteps { names })
         } else if !open.is_empty() {

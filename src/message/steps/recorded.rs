@@ -7,7 +7,7 @@ use tokio::sync::{OnceCell, mpsc, oneshot};
 
 #[cfg(any(feature = "http", feature = "event"))]
 use super::entries::written;
-use super::entries::{LABEL, is_note, names_of_results};
+use super::entries::{LABEL, is_note, result_names};
 use super::states::{StepStates, after_the_end};
 use super::{StepName, labels};
 use crate::message::HandlerError;
@@ -139,7 +139,7 @@ impl RecordedSteps {
     /// so must not be used here (S3). That is the case if they were saved with a different value
     /// for a property that this attempt has passed to `bind`, as when a late attempt for another
     /// HTTP client has written first.
-    pub(crate) fn are_of_another(&self, stored: &StepResults) -> bool {
+    pub(crate) fn belong_to_another(&self, stored: &StepResults) -> bool {
         let differs =
             |(name, own): &(String, String)| stored.get(name).is_some_and(|stored| stored != own);
         self.step_states().labels.iter().any(differs)
@@ -186,9 +186,7 @@ impl RecordedSteps {
     }
 
     pub(crate) fn have_results(&self) -> bool {
-        names_of_results(&self.step_states().stored)
-            .next()
-            .is_some()
+        result_names(&self.step_states().stored).next().is_some()
     }
 
     /// Returns the names of the record's entries that this attempt knows, if it continues the
@@ -304,6 +302,6 @@ mod tests {
             labels.map(|(name, value)| ([LABEL, name].concat(), written(&value.to_owned()))),
         );
         steps.resume(stored.clone());
-        assert!(steps.are_of_another(&stored));
+        assert!(steps.belong_to_another(&stored));
     }
 }

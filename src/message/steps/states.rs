@@ -30,7 +30,7 @@ pub(crate) struct StepStates {
     pub(super) has_ended: bool,
     /// Whether the message was made for a unit test. A test may pass one message to its handler
     /// several times, so names may repeat, and a dropped step does not block later steps.
-    pub(super) is_of_test: bool,
+    pub(super) is_in_test: bool,
     /// Whether this attempt continues the record of an earlier attempt, which may have made calls
     /// that have no saved result.
     pub(super) is_continued: bool,
@@ -205,7 +205,7 @@ impl StepStates {
         }
         let is_repeated = match self.require_free(name) {
             Ok(()) => false,
-            Err(_) if self.is_of_test => true,
+            Err(_) if self.is_in_test => true,
             Err(why) => return Err(why),
         };
         self.set(name, Progress::Begun);
@@ -229,7 +229,7 @@ impl StepStates {
     /// result has to be saved, because the call was made, even if the step has got labels in the
     /// meantime. So the step's own name does not count here, and neither do the first 6 KB of labels.
     pub(super) fn fitting(&mut self, name: &StepName, result: String) -> String {
-        let uncounted = self.bytes_of_labels().min(UNCOUNTED_LABEL_BYTES);
+        let uncounted = self.label_bytes().min(UNCOUNTED_LABEL_BYTES);
         let result = if self.used_bytes() - uncounted + result.len() <= MAX_STORED_BYTES {
             result
         } else {
@@ -329,7 +329,7 @@ impl StepStates {
     }
 
     /// Returns the size of the labels that the record has.
-    fn bytes_of_labels(&self) -> usize {
+    fn label_bytes(&self) -> usize {
         let entries = self.stored.iter();
         let labels = entries.filter(|(entry, _)| entry.starts_with(LABEL));
         labels.map(|(entry, json)| entry.len() + json.len()).sum()

@@ -163,8 +163,8 @@ impl OpenStep {
         let Self {
             step_context, name, ..
         } = self;
-        let refusal = step_context.refusal_of(name);
-        let after_failure = step_context.refusal_of_step_after_failure(name);
+        let refusal = step_context.why_blocked(name);
+        let after_failure = step_context.step_refusal_after_failure(name);
         let Some(mut step_states) = step_context.step_states() else {
             return Ok(());
         };

@@ -84,12 +84,12 @@ impl StepContext {
         let (skipped, done) = self
             .done()
             .into_iter()
-            .partition(StepName::is_of_earlier_attempt);
+            .partition(StepName::is_from_earlier_attempt);
         StepSummary {
             done,
             skipped,
             no_result,
-            of_runs: self.steps_of_unreached_runs(),
+            of_runs: self.unreached_run_steps(),
             hides_names: !self.shows_names,
             other_calls: self.has_taken_key() || self.has_run_with_effect(),
         }

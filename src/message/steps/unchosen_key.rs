@@ -75,7 +75,7 @@ impl StepContext {
     }
 
     /// Returns why a `run` may not have this key, if the key contains such a downstream key.
-    pub(super) fn refusal_of_key(&self, key: &str) -> Option<String> {
+    pub(super) fn why_key_is_unstable(&self, key: &str) -> Option<String> {
         self.with_state(|state| state.unchosen_key.as_ref()?.refusal(key))
     }
 }

@@ -191,7 +191,7 @@ impl StepContext {
         let refusal = self.overdue_step();
         refusal.or_else(|| self.waited_in_vain()).or_else(|| {
             let mut unreached = self.unreached_named_steps();
-            unreached.extend(self.steps_of_unreached_runs());
+            unreached.extend(self.unreached_run_steps());
             (has_succeeded && !unreached.is_empty()).then(|| StepBlocked::skipped(&unreached))
         })
     }

@@ -16,14 +16,14 @@ pub(crate) struct Fingerprints {
     /// The fingerprint of the whole payload, which only protects the results of steps. It is
     /// set only if `to_store` is another fingerprint, because the service compares payloads. Records
     /// that were written without that comparison are compared with it.
-    pub(crate) of_whole_payload: Option<Fingerprint>,
+    pub(crate) whole_payload_fingerprint: Option<Fingerprint>,
 }
 
 impl Fingerprints {
     pub(crate) fn only(to_store: Option<Fingerprint>) -> Self {
         Self {
             to_store,
-            of_whole_payload: None,
+            whole_payload_fingerprint: None,
         }
     }
 
@@ -41,16 +41,19 @@ impl Fingerprints {
         // key would pass. The same hash without the prefix is always compared, so that is stored. The
         // one with the prefix is kept for the records that were written with it.
         if let Some(compared) = to_store.always_compared() {
-            self.of_whole_payload = self.to_store.replace(compared);
+            self.whole_payload_fingerprint = self.to_store.replace(compared);
         }
     }
 
-    pub(crate) fn with_steps(chosen: Option<Fingerprint>, of_whole_payload: Fingerprint) -> Self {
+    pub(crate) fn with_steps(
+        chosen: Option<Fingerprint>,
+        whole_payload_fingerprint: Fingerprint,
+    ) -> Self {
         match chosen {
-            None => Self::only(Some(of_whole_payload)),
+            None => Self::only(Some(whole_payload_fingerprint)),
             to_store => Self {
                 to_store,
-                of_whole_payload: Some(of_whole_payload),
+                whole_payload_fingerprint: Some(whole_payload_fingerprint),
             },
         }
     }

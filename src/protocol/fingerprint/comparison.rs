@@ -45,7 +45,7 @@ impl Comparison {
         has_producer_key: bool,
     ) -> &Self {
         let outlasts_retries =
-            retention.is_some_and(|retention| is_from_stream || retention >= Retention::OF_QUEUE);
+            retention.is_some_and(|retention| is_from_stream || retention >= Retention::QUEUE_MAX);
         match self {
             Self::Read { .. } if !(has_producer_key && outlasts_retries) => &Self::Off,
             _ => self,

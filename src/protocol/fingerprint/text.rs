@@ -375,7 +375,7 @@ impl Fingerprint {
             _ => compared
                 .strip_prefix("at:")?
                 .split(":at:")
-                .map(Pointer::text_of_short)
+                .map(Pointer::expand_short)
                 .collect(),
         };
         Some(Chosen { envelope, pointers })

@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime};
 
-use super::limits::{LONGEST_FLUSH, TIME_PER_REQUEST};
-use super::{Outbox, warn_of_left};
+use super::limits::{MAX_FLUSH_TIME, TIME_PER_REQUEST};
+use super::{Outbox, warn_about_unsent};
 use crate::engine::Deadlines;
 use crate::runtime::clock::Clock;
 use crate::runtime::mutex::locked;
-use crate::sending::entries::{CONCURRENCY, MOST_BYTES, MOST_ENTRIES};
+use crate::sending::entries::{CONCURRENCY, MAX_BYTES, MAX_ENTRIES};
 use crate::transaction::row::{Outgoing, Row};
 
 /// The time that a batch reserves for connecting to SQS before it sends.
@@ -25,7 +25,7 @@ const TIME_PER_ROW: Duration = Duration::from_millis(1);
 
 /// Once a batch holds this many bytes of outgoing messages in memory, it leaves further rows to the
 /// relay.
-const MOST_KEPT_BYTES: usize = 32 * 1024 * 1024;
+const MAX_KEPT_BYTES: usize = 32 * 1024 * 1024;
 
 /// How long a slow queue is skipped. A program outside of Lambda can use one deadline for many
 /// minutes, and one slow answer must not leave all its later messages to the relay.
@@ -53,7 +53,7 @@ impl Rows {
         if committed.rows.is_empty() {
             return Duration::ZERO;
         }
-        LONGEST_FLUSH.min(TIME_TO_START + committed.concurrent.max(committed.longest_group))
+        MAX_FLUSH_TIME.min(TIME_TO_START + committed.concurrent.max(committed.longest_group))
     }
 
     /// Sends the messages of these rows, until the time is up. Inside a handler, the rows move to those
@@ -65,7 +65,7 @@ impl Rows {
         clock: &dyn Clock,
     ) {
         let Committed { rows, left_out, .. } = std::mem::take(&mut *self.lock());
-        warn_of_left(
+        warn_about_unsent(
             left_out,
             "the batch sends more than 32 MB; use smaller batches",
         );
@@ -85,7 +85,7 @@ impl Rows {
 struct Committed {
     rows: Vec<(Outbox, Vec<Row>)>,
     bytes: usize,
-    /// The number of messages that were not kept because of `MOST_KEPT_BYTES`. The relay sends
+    /// The number of messages that were not kept because of `MAX_KEPT_BYTES`. The relay sends
     /// them.
     left_out: usize,
     /// The estimated time to send and remove all rows, if no request has to wait for another.
@@ -98,9 +98,9 @@ struct Committed {
 
 impl Committed {
     /// Keeps a committed row for sending, and adds its messages to the estimate of the time that
-    /// sending takes. Once `MOST_KEPT_BYTES` is reached, the row is left to the relay instead.
+    /// sending takes. Once `MAX_KEPT_BYTES` is reached, the row is left to the relay instead.
     fn push(&mut self, outbox: &Outbox, row: Row) {
-        if self.bytes >= MOST_KEPT_BYTES {
+        if self.bytes >= MAX_KEPT_BYTES {
             self.left_out += row.messages.len();
             return;
         }
@@ -108,7 +108,7 @@ impl Committed {
         self.concurrent += TIME_PER_ROW;
         let mut count_by_group = BTreeMap::new();
         for message in row.messages.values() {
-            let per_request = (MOST_BYTES / (message.content_bytes() + 1)).clamp(1, MOST_ENTRIES);
+            let per_request = (MAX_BYTES / (message.content_bytes() + 1)).clamp(1, MAX_ENTRIES);
             let share = TIME_PER_REQUEST / per_request as u32;
             self.concurrent += share / CONCURRENCY as u32;
             if let Some(group) = &message.group {
@@ -119,7 +119,7 @@ impl Committed {
                 let earlier = count_by_group.entry((&message.to, group)).or_insert(0);
                 *time += match *earlier {
                     0 => share,
-                    1..MOST_ENTRIES => TIME_PER_REQUEST,
+                    1..MAX_ENTRIES => TIME_PER_REQUEST,
                     // I6. Only the first ten messages of a row to one group count. Otherwise one
                     // large transaction could reserve so much time that the rest of its batch would
                     // not start.
@@ -149,7 +149,7 @@ type Skips = BTreeMap<(SystemTime, String), SystemTime>;
 
 impl SkippedQueues {
     /// Returns the URLs of the queues that the invocation with this deadline skips now.
-    pub(super) fn of(&self, deadline: SystemTime, now: SystemTime) -> BTreeSet<String> {
+    pub(super) fn urls(&self, deadline: SystemTime, now: SystemTime) -> BTreeSet<String> {
         let mut all = self.lock();
         all.retain(|_, until| now < *until);
         let own = all.keys().filter(|(other, _)| *other == deadline);

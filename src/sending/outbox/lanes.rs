@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::pending::PendingMessage;
-use crate::sending::entries::{Failures, MOST_BYTES, MOST_ENTRIES};
+use crate::sending::entries::{Failures, MAX_BYTES, MAX_ENTRIES};
 
 /// The SQS message group of a message, or `None` if the message has no group.
 pub(super) type MessageGroupId = Option<String>;
@@ -47,7 +47,7 @@ impl Backlog {
         !self.ready.is_empty()
     }
 
-    pub(super) fn bytes_of(&self, group: &MessageGroupId) -> usize {
+    pub(super) fn group_bytes(&self, group: &MessageGroupId) -> usize {
         self.lanes.get(group).map_or(0, |lane| lane.bytes)
     }
 
@@ -58,7 +58,7 @@ impl Backlog {
         while let Some(group) = self.ready.pop_front() {
             let mut last_row = None;
             while let Some(message) = self.pop_if(&group, |next| {
-                let fits = messages.len() < MOST_ENTRIES && bytes + next.bytes() <= MOST_BYTES;
+                let fits = messages.len() < MAX_ENTRIES && bytes + next.bytes() <= MAX_BYTES;
                 // O4. Suppose that a request had two messages of the same row and group. SQS could
                 // reject the first and accept the second, which would reverse their order.
                 let has_to_wait = group.is_some() && last_row.as_ref() == Some(&next.row);

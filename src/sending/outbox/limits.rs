@@ -11,11 +11,11 @@ use crate::engine::{RetryBudget, left};
 use crate::runtime::clock::Clock;
 
 /// The longest time that an invocation waits for an answer of a queue or of the table.
-pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(2);
+pub(super) const MAX_WAIT: Duration = Duration::from_secs(2);
 
 /// The longest time that a function spends on sending the messages that it has committed, including
 /// their removal from the table.
-pub(super) const LONGEST_FLUSH: Duration = Duration::from_secs(12);
+pub(super) const MAX_FLUSH_TIME: Duration = Duration::from_secs(12);
 
 /// The time that a request to SQS or DynamoDB is assumed to take, for estimates.
 pub(super) const TIME_PER_REQUEST: Duration = Duration::from_millis(50);
@@ -49,24 +49,24 @@ pub(super) struct SendLimits<'a> {
 
 impl<'a> SendLimits<'a> {
     /// Returns the limits for a function that sends the messages that it has just committed. It is
-    /// done after `LONGEST_FLUSH`, or at `stop_at` if that is earlier.
-    pub(super) fn of_function(clock: &'a dyn Clock, stop_at: SystemTime) -> Self {
-        let less_reserve = |time: Duration| time - LONGEST_WAIT.min(time / 5);
+    /// done after `MAX_FLUSH_TIME`, or at `stop_at` if that is earlier.
+    pub(super) fn for_function(clock: &'a dyn Clock, stop_at: SystemTime) -> Self {
+        let less_reserve = |time: Duration| time - MAX_WAIT.min(time / 5);
         let now = clock.now();
-        let sending = less_reserve(left(stop_at, now).min(LONGEST_FLUSH));
+        let sending = less_reserve(left(stop_at, now).min(MAX_FLUSH_TIME));
         Self {
             clock,
             last_start: now + less_reserve(sending),
             send_until: now + sending,
-            remove_until: stop_at.min(now + LONGEST_FLUSH),
-            request_timeout: LONGEST_WAIT,
-            retry_time: LONGEST_WAIT,
+            remove_until: stop_at.min(now + MAX_FLUSH_TIME),
+            request_timeout: MAX_WAIT,
+            retry_time: MAX_WAIT,
             most_failures: 1,
         }
     }
 
     /// Returns the limits for an invocation of the relay that starts no scan or send after `until`.
-    pub(super) fn of_relay(clock: &'a dyn Clock, until: SystemTime) -> Self {
+    pub(super) fn for_relay(clock: &'a dyn Clock, until: SystemTime) -> Self {
         let grace = RELAY_GRACE.min(left(until, clock.now()) / 5 * 4);
         Self {
             clock,

@@ -37,7 +37,7 @@ impl FullBacklog {
     /// Checks whether the sender has room in memory for this message. Returns `None` if it has, and
     /// otherwise the queue and message groups that are full.
     pub(super) fn at(sender: &Sender<'_>, Outgoing { to, group, .. }: &Outgoing) -> Option<Self> {
-        let lane = bytes_of_lane(sender, to, group);
+        let lane = lane_bytes(sender, to, group);
         (!has_room(sender, to, lane, group.is_some(), |own| own)).then(|| Self {
             url: to.clone(),
             lanes: if lane < SHORT_LANE {
@@ -53,7 +53,7 @@ impl FullBacklog {
     /// bytes.
     pub(super) fn has_drained(&self, sender: &Sender<'_>) -> bool {
         let (lane, is_group) = match &self.lanes {
-            Lanes::One(group) => (bytes_of_lane(sender, &self.url, group), group.is_some()),
+            Lanes::One(group) => (lane_bytes(sender, &self.url, group), group.is_some()),
             Lanes::ShortOnes => (0, true),
         };
         has_room(sender, &self.url, lane, is_group, |own| {
@@ -62,11 +62,11 @@ impl FullBacklog {
     }
 }
 
-fn bytes_of_lane(sender: &Sender<'_>, url: &str, group: &MessageGroupId) -> usize {
+fn lane_bytes(sender: &Sender<'_>, url: &str, group: &MessageGroupId) -> usize {
     sender
         .queues
         .get(url)
-        .map_or(0, |queue| queue.backlog.bytes_of(group))
+        .map_or(0, |queue| queue.backlog.group_bytes(group))
 }
 
 /// Returns whether the memory limits allow another message for the queue at `url`. `lane` is the

@@ -38,7 +38,7 @@ use futures_util::{FutureExt as _, StreamExt as _, stream};
 
 pub(crate) use self::invocation::Rows;
 use self::invocation::SkippedQueues;
-use self::limits::{LONGEST_FLUSH, SendLimits};
+use self::limits::{MAX_FLUSH_TIME, SendLimits};
 pub use self::relay::Relay;
 use self::relay_check::SweepWatch;
 use self::sender::Sender;
@@ -122,14 +122,14 @@ impl Outbox {
                 .unwrap_or_else(RetryConfig::disabled)
                 .with_max_backoff(SDK_BACKOFF)
         };
-        let (of_table, of_queues) = (dynamodb.config(), sqs.config());
-        let of_table = of_table
+        let (for_table, of_queues) = (dynamodb.config(), sqs.config());
+        let for_table = for_table
             .to_builder()
-            .retry_config(with_short_backoff(of_table.retry_config()));
+            .retry_config(with_short_backoff(for_table.retry_config()));
         let of_queues = of_queues
             .to_builder()
             .retry_config(with_short_backoff(of_queues.retry_config()));
-        let dynamodb = aws_sdk_dynamodb::Client::from_conf(of_table.build());
+        let dynamodb = aws_sdk_dynamodb::Client::from_conf(for_table.build());
         let table: Arc<str> = table.into().into();
         let watch = SweepWatch::new(dynamodb.clone(), Arc::clone(&table));
         Self {
@@ -238,16 +238,16 @@ impl Outbox {
         // relay if the row can become due during this flush.
         let until_due =
             |row: &Row| Duration::from_millis(row.due.saturating_sub(epoch_millis(now)));
-        let nearly_due = rows.extract_if(.., |row| until_due(row) <= LONGEST_FLUSH);
-        warn_of_left(
+        let nearly_due = rows.extract_if(.., |row| until_due(row) <= MAX_FLUSH_TIME);
+        warn_about_unsent(
             nearly_due.map(|row| row.messages.len()).sum(),
             "they have waited 48 seconds or more for the end of their batch or handler; use \
              smaller batches, or make the handler faster",
         );
         let to_send: usize = rows.iter().map(|row| row.messages.len()).sum();
-        let limits = SendLimits::of_function(clock, stop_at);
+        let limits = SendLimits::for_function(clock, stop_at);
         let mut sender = Sender::new(&self.sqs, self.table(limits));
-        let skipped = self.skipped.of(deadline, now);
+        let skipped = self.skipped.urls(deadline, now);
         let messages = rows.iter().flat_map(|row| row.messages.values());
         for url in messages.filter_map(|message| skipped.get(&message.to)) {
             let reason = "the queue was not tried, because it or the outbox's table was slow \
@@ -263,7 +263,7 @@ impl Outbox {
         let reason = reason
             .as_deref()
             .unwrap_or("the time for sending has ended, or the table is behind");
-        warn_of_left(to_send - sender.sent_rows.sent, reason);
+        warn_about_unsent(to_send - sender.sent_rows.sent, reason);
         for (url, queue) in &sender.queues {
             if queue.slowest.max(sender.slowest_removal) >= SLOW {
                 self.skipped.add(deadline, url, clock.now());
@@ -282,7 +282,7 @@ impl Outbox {
 }
 
 /// Warns that this many messages stay in the table for the relay to send, unless the number is 0.
-fn warn_of_left(messages: usize, reason: &str) {
+fn warn_about_unsent(messages: usize, reason: &str) {
     if messages > 0 {
         tracing::warn!(
             messages,

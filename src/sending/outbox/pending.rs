@@ -14,9 +14,9 @@ use crate::message::Delivery;
 use crate::runtime::clock::epoch_millis;
 use crate::sending::entries::{binary_attribute, text_attribute, trace_header};
 use crate::trace::{TRACEPARENT, TraceContext};
-use crate::transaction::outgoing::{AttributeValue, LONGEST_DELAY};
+use crate::transaction::outgoing::{AttributeValue, MAX_DELAY};
 use crate::transaction::row::Outgoing;
-use crate::transaction::sqs_limits::MOST_ATTRIBUTES;
+use crate::transaction::sqs_limits::MAX_ATTRIBUTES;
 
 /// An upper bound of the bytes that a message takes in addition to its body and the user's
 /// attributes, both in a request and in memory.
@@ -76,7 +76,7 @@ impl PendingMessage {
             all.insert(name.clone(), value?);
         }
         if !all.contains_key(TRACEPARENT) {
-            let room = MOST_ATTRIBUTES.saturating_sub(all.len());
+            let room = MAX_ATTRIBUTES.saturating_sub(all.len());
             for (name, value) in self.trace.attributes().take(room) {
                 all.entry(name.to_owned())
                     .or_insert(text_attribute("String", value)?);
@@ -93,6 +93,6 @@ impl PendingMessage {
             .not_before
             .filter(|_| !self.outgoing.is_for_fifo())?;
         let seconds = not_before.saturating_sub(epoch_millis(now)).div_ceil(1000);
-        seconds.min(LONGEST_DELAY.as_secs()).try_into().ok()
+        seconds.min(MAX_DELAY.as_secs()).try_into().ok()
     }
 }

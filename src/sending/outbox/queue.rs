@@ -14,9 +14,9 @@ use crate::sending::entries::CONCURRENCY;
 
 /// The most requests in flight to all queues together. Each needs a connection, and Lambda allows a
 /// function 1,024 file descriptors.
-const MOST_REQUESTS: usize = 256;
+const MAX_REQUESTS: usize = 256;
 
-/// For each request that a queue has in flight, it must leave this many of the `MOST_REQUESTS` free
+/// For each request that a queue has in flight, it must leave this many of the `MAX_REQUESTS` free
 /// for other queues.
 const LEFT_FREE: usize = 16;
 
@@ -77,11 +77,11 @@ impl Queue {
             Health::Up(took) if now + took > limits.send_until => return false,
             Health::Up(_) => (CONCURRENCY, 0),
             Health::Unknown => (CONCURRENCY, LEFT_FREE / 2),
-            Health::Failing(_) => (1, MOST_REQUESTS / 2),
+            Health::Failing(_) => (1, MAX_REQUESTS / 2),
         };
         self.backlog.can_send()
             && self.requests < most
-            && all + left_free + self.requests * LEFT_FREE < MOST_REQUESTS
+            && all + left_free + self.requests * LEFT_FREE < MAX_REQUESTS
     }
 
     /// Updates the queue's health after a request. Returns the waiting messages that this run will

@@ -67,7 +67,7 @@ impl Outbox {
     ///   either that message is still unsent or the time ended before the whole table was read.
     pub async fn sweep(&self, until: SystemTime) -> Result<usize, Error> {
         let clock = self.clock.as_ref();
-        let table = self.table(SendLimits::of_relay(clock, until));
+        let table = self.table(SendLimits::for_relay(clock, until));
         let mut sender = Sender::new(&self.sqs, table);
         let resume_at = || locked(&self.resume_at);
         let mut scan = TableScan::new(table, resume_at().take());

@@ -14,7 +14,7 @@ use aws_sdk_dynamodb::types::{AttributeValue, ReturnValue};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
-use super::limits::LONGEST_WAIT;
+use super::limits::MAX_WAIT;
 use super::request::NO_ANSWER;
 use crate::engine::{self, RelayCheck, RequestOutcome, RetryBudget};
 use crate::error::{Error, ErrorKind};
@@ -67,7 +67,7 @@ impl RelayCheck for SweepWatch {
             return Box::pin(std::future::ready(Ok(())));
         }
         Box::pin(async move {
-            let budget = RetryBudget::until(until, clock).at_most(LONGEST_WAIT);
+            let budget = RetryBudget::until(until, clock).at_most(MAX_WAIT);
             let RequestOutcome::Answered(_turn) = budget.call(pin!(self.turn.lock())).await else {
                 return Ok(());
             };
@@ -113,7 +113,7 @@ impl SweepWatch {
             .map_err(|panic| engine::panicked("a client of the outbox", panic).to_string())?
             .map_err(|error| reason(&error))?
             .attributes;
-        item.and_then(|item| SweepNote::of(&item, now))
+        item.and_then(|item| SweepNote::from_item(&item, now))
             .ok_or_else(|| format!("the item {:?} has no valid time", SweepNote::ID))
     }
 

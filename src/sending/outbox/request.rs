@@ -17,7 +17,7 @@ pub(super) const NO_ANSWER: &str = "no answer came in time";
 
 /// The longest time for one request with its retries. The number of requests in flight is limited,
 /// so a request that kept retrying would hold up other queues.
-const LONGEST_SEND: Duration = Duration::from_secs(10);
+const MAX_SEND_TIME: Duration = Duration::from_secs(10);
 
 /// The result of a request to a queue, after all retries.
 pub(super) struct Reply {
@@ -41,7 +41,7 @@ pub(super) async fn send(
     limits: SendLimits<'_>,
 ) -> Reply {
     let began = limits.clock.now();
-    let mut budget = limits.budget(limits.send_until).at_most(LONGEST_SEND);
+    let mut budget = limits.budget(limits.send_until).at_most(MAX_SEND_TIME);
     let all = |numbers: &[usize], reason: &str| -> Failures {
         numbers
             .iter()

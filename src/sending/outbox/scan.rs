@@ -18,7 +18,7 @@ use futures_util::future::{Either, select};
 use super::memory::FullBacklog;
 use super::sender::Sender;
 use super::table::{SEGMENTS, ScanCursor, Table};
-use super::waiting::{Waiting, id_of};
+use super::waiting::{Waiting, row_id};
 use crate::error::Error;
 use crate::runtime::clock::epoch_seconds;
 use crate::transaction::row::Row;
@@ -118,12 +118,12 @@ impl<'a> TableScan<'a> {
     fn read(&mut self, ScanCursor { segment, .. }: ScanCursor, page: ScanOutput) -> Vec<Row> {
         let now = self.table.limits.clock.now();
         let mut items = page.items.unwrap_or_default();
-        items.retain(|item| id_of(item).is_some_and(|id| !self.first_page.contains(id)));
+        items.retain(|item| row_id(item).is_some_and(|id| !self.first_page.contains(id)));
         match (segment, page.last_evaluated_key) {
             (_, None) => {}
             (Some(_), after) => self.cursors.push_front(ScanCursor { segment, after }),
             (None, Some(_)) => {
-                self.first_page = items.iter().filter_map(id_of).cloned().collect();
+                self.first_page = items.iter().filter_map(row_id).cloned().collect();
                 let ScanCursor { segment, mut after } = self.resume_at.take().unwrap_or_default();
                 self.has_gap = after.is_some();
                 // O5. A new execution environment does not know where the last sweep stopped. The

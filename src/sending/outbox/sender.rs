@@ -24,10 +24,10 @@ use crate::sending::regions::Clients;
 use crate::transaction::row::{Outgoing, Row};
 
 /// The most requests to the table that are in flight at the same time.
-const MOST_REMOVALS: usize = 25;
+const MAX_REMOVALS: usize = 25;
 
 /// The most queues that a log line or an error names.
-const MOST_REASONS: usize = 10;
+const MAX_REASONS: usize = 10;
 
 /// Sends outbox messages to their queues, and removes the sent ones from the table. A sender lives
 /// for one *run*: a function's sending after its batch, or one invocation of the relay.
@@ -136,7 +136,7 @@ impl<'a> Sender<'a> {
             // The rows then stay partly sent until the wait for that queue ends. Keep only as many
             // such rows as can still be shrunk in the time that is left after that.
             self.sent_rows
-                .keep_half_sent(MOST_REMOVALS * self.table.limits.last_rounds());
+                .keep_half_sent(MAX_REMOVALS * self.table.limits.last_rounds());
             while self.start_send() {}
             self.start_removals();
             if self.requests.is_empty() || (self.sends == 0 && self.table.limits.is_over()) {
@@ -183,7 +183,7 @@ impl<'a> Sender<'a> {
 
     fn start_removals(&mut self) {
         let table = self.table;
-        while self.requests.len() - self.sends < MOST_REMOVALS
+        while self.requests.len() - self.sends < MAX_REMOVALS
             && let Some(removal) = self.sent_rows.next_removal(self.sends > 0)
         {
             self.requests.push(Box::pin(async move {
@@ -252,7 +252,7 @@ impl<'a> Sender<'a> {
             .filter_map(|(url, queue)| Some(format!("{url:?}: {}", queue.first_failure.as_ref()?)));
         let named = reasons
             .by_ref()
-            .take(MOST_REASONS)
+            .take(MAX_REASONS)
             .reduce(|all, next| format!("{all}; {next}"))?;
         Some(match reasons.count() {
             0 => named,

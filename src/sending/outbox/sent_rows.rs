@@ -9,17 +9,17 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use super::pending::PendingMessage;
-use super::table::{MOST_DELETES, Removal, Removed, SentMessages};
-use crate::sending::entries::MOST_ENTRIES;
+use super::table::{MAX_DELETES, Removal, Removed, SentMessages};
+use crate::sending::entries::MAX_ENTRIES;
 use crate::transaction::row::Row;
 
 /// Sending pauses when this many sent messages are still in the table. A crash would send them
 /// again.
-const MOST_UNREMOVED: usize = 200;
+const MAX_UNREMOVED: usize = 200;
 
 /// The shortest time for which a receiver that uses this crate is expected to remember a message.
 /// The relay warns when it sends an older row, because the receiver may miss a duplicate.
-const SHORTEST_RETENTION_HOURS: u64 = 14;
+const MIN_RETENTION_HOURS: u64 = 14;
 
 /// Tracks which messages of each row (one transaction's item in the outbox) SQS has accepted, and
 /// lists the requests that still have to start to remove those messages from the table.
@@ -65,7 +65,7 @@ struct Progress {
 impl SentRows {
     pub(super) fn new() -> Self {
         Self {
-            limit: MOST_UNREMOVED,
+            limit: MAX_UNREMOVED,
             ..Self::default()
         }
     }
@@ -169,14 +169,14 @@ impl SentRows {
     /// may not if too many sent messages are still in the table, because a crash would send them
     /// again.
     pub(super) fn allows(&self, requests: usize) -> bool {
-        self.unremoved + requests * MOST_ENTRIES < self.limit
+        self.unremoved + requests * MAX_ENTRIES < self.limit
     }
 
     /// Returns the next removal to start. If the caller `expects_more` messages to be accepted
     /// soon, deletions may be held back until they fill a `BatchWriteItem` request.
     pub(super) fn next_removal(&mut self, expects_more: bool) -> Option<Removal> {
-        let count = self.to_delete.len().min(MOST_DELETES);
-        let can_wait = expects_more && count < MOST_DELETES && self.unremoved < self.limit / 2;
+        let count = self.to_delete.len().min(MAX_DELETES);
+        let can_wait = expects_more && count < MAX_DELETES && self.unremoved < self.limit / 2;
         if count == 0 || can_wait {
             self.to_shrink.pop_front().map(Removal::Shrink)
         } else {
@@ -193,10 +193,10 @@ impl SentRows {
             }
         }
         let limit = match how {
-            Removed::AtOnce => self.limit + MOST_ENTRIES,
+            Removed::AtOnce => self.limit + MAX_ENTRIES,
             Removed::AfterRetries => self.limit / 2,
         };
-        self.limit = limit.clamp(MOST_ENTRIES, MOST_UNREMOVED);
+        self.limit = limit.clamp(MAX_ENTRIES, MAX_UNREMOVED);
     }
 
     /// Frees memory by no longer tracking the rows that have nothing left to send or remove right
@@ -216,7 +216,7 @@ impl SentRows {
 }
 
 fn warn_if_old(row: &str, hours: u64) {
-    if hours >= SHORTEST_RETENTION_HOURS {
+    if hours >= MIN_RETENTION_HOURS {
         tracing::warn!(
             row,
             hours,

@@ -25,7 +25,7 @@ use crate::sending::sweep_note::SweepNote;
 use crate::transaction::item::Item;
 
 /// The most rows that one `Scan` request reads.
-const MOST_ROWS: i32 = 1_000;
+const MAX_ROWS: i32 = 1_000;
 
 /// The number of segments in which a table of more than one page is scanned. The relay may pick its
 /// first segment by the time in seconds. With a prime number, a relay on a usual schedule, such as
@@ -33,7 +33,7 @@ const MOST_ROWS: i32 = 1_000;
 pub(super) const SEGMENTS: u8 = 17;
 
 /// The most deletions of one `BatchWriteItem`.
-pub(super) const MOST_DELETES: usize = 25;
+pub(super) const MAX_DELETES: usize = 25;
 
 /// The outbox's table, with the time limits of the function or relay that is sending its messages.
 #[derive(Clone, Copy)]
@@ -108,7 +108,7 @@ impl Table<'_> {
             .client
             .scan()
             .table_name(self.name)
-            .limit(MOST_ROWS)
+            .limit(MAX_ROWS)
             // O6. An eventually consistent read could return messages that this run has already
             // removed, and they would be sent again.
             .set_consistent_read(is_later_pass.then_some(true))
@@ -178,7 +178,7 @@ impl Table<'_> {
     /// Deletes rows, and returns the number of requests that this took.
     async fn delete(&self, rows: &[SentMessages]) -> Result<usize, Failure> {
         let deletes = rows.iter().map(|sent| {
-            let delete = DeleteRequest::builder().key("id", key_of(sent)).build();
+            let delete = DeleteRequest::builder().key("id", row_key(sent)).build();
             WriteRequest::builder()
                 .set_delete_request(delete.ok())
                 .build()
@@ -223,7 +223,7 @@ impl Table<'_> {
             .client
             .update_item()
             .table_name(self.name)
-            .key("id", key_of(sent));
+            .key("id", row_key(sent));
         let mut paths = Vec::new();
         for (number, position) in sent.positions.iter().enumerate() {
             request = request.expression_attribute_names(format!("#m{number}"), position);
@@ -312,6 +312,6 @@ impl Table<'_> {
     }
 }
 
-fn key_of(sent: &SentMessages) -> AttributeValue {
+fn row_key(sent: &SentMessages) -> AttributeValue {
     AttributeValue::S(sent.row.to_string())
 }

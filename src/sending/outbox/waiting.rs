@@ -41,11 +41,11 @@ pub(super) struct Waiting {
     pub(super) is_behind: bool,
 }
 
-pub(super) fn id_of(item: &Item) -> Option<&String> {
+pub(super) fn row_id(item: &Item) -> Option<&String> {
     item.get("id")?.as_s().ok()
 }
 
-fn due_of(item: &Item) -> Option<u64> {
+fn due_time(item: &Item) -> Option<u64> {
     item.get("due")?.as_n().ok()?.parse().ok()
 }
 
@@ -57,8 +57,8 @@ impl Waiting {
     /// Deserializes a scanned item, and returns the row if the relay may send it. A row that is
     /// unreadable or too old to be sent safely (see `HELD_AFTER`) is counted as waiting instead.
     pub(super) fn read(&mut self, item: Item, now: SystemTime) -> Option<Row> {
-        let due = due_of(&item).unwrap_or(0);
-        let id: Arc<str> = id_of(&item)?.as_str().into();
+        let due = due_time(&item).unwrap_or(0);
+        let id: Arc<str> = row_id(&item)?.as_str().into();
         // The error is dropped, because it may quote the body of a message.
         let row: Option<Row> = from_item(item).ok();
         let mut messages = row.iter().flat_map(|row| row.messages.values());

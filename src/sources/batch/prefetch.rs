@@ -79,7 +79,7 @@ impl<D: Adapter> Processor<D> {
             let done = stored
                 .clone()
                 .filter(|record| !record.contradicts(message.fingerprint.as_ref()));
-            message.known_duplicate = done.map(|record| Box::new(Success::duplicate_of(record)));
+            message.known_duplicate = done.map(|record| Box::new(Success::from_completed(record)));
             message.may_be_done = stored.is_some();
         }
     }

@@ -16,10 +16,10 @@ use crate::runtime::fairness::unconstrained;
 
 /// How long messages may start one after another without yielding to the runtime. If each message
 /// keeps the thread busy, the requests of the first messages could otherwise not be sent.
-const LONGEST_BURST: Duration = Duration::from_millis(20);
+const MAX_BURST: Duration = Duration::from_millis(20);
 
 /// Returns how many times to yield to the runtime after messages have been starting for `overdue`
-/// longer than `LONGEST_BURST`. A request needs several polls of the runtime, and should not wait
+/// longer than `MAX_BURST`. A request needs several polls of the runtime, and should not wait
 /// for a slow decoder before each poll.
 fn yields(overdue: Duration) -> u128 {
     (1 + overdue.as_millis() / 4).min(64)
@@ -52,7 +52,7 @@ impl Slots {
         clock: &dyn Clock,
         process: impl Fn(T) -> Fut,
     ) {
-        let first = (items.into_iter(), clock.now() + LONGEST_BURST);
+        let first = (items.into_iter(), clock.now() + MAX_BURST);
         futures_util::stream::unfold(first, |(mut items, pause_at)| async move {
             let item = items.next()?;
             Some((item, (items, self.take_in_burst(pause_at, clock).await)))
@@ -77,7 +77,7 @@ impl Slots {
             // Waiting for a slot lets other work run, so it ends the burst, too.
             Err(_) => self.take().await,
         }
-        clock.now() + LONGEST_BURST
+        clock.now() + MAX_BURST
     }
 
     /// Releases the caller's slot while `wait` runs, so that another message can run meanwhile.

@@ -12,7 +12,7 @@ use crate::engine::{AttemptReport, ClaimWait, KeyAfterWait, Protection, left};
 use crate::protocol::verdict::Retry;
 
 /// The time that has to be left for a handler to start after a wait.
-const LEAST_TIME: Duration = Duration::from_secs(3);
+const MIN_HANDLER_TIME: Duration = Duration::from_secs(3);
 
 impl<D: Adapter> Processor<D> {
     /// Waits for the claim that the attempt `last` has met, and makes a new attempt, for as long as
@@ -30,7 +30,7 @@ impl<D: Adapter> Processor<D> {
         } = context;
         let (engine, deadlines) = (&self.idempotency.shared().engine, invocation.deadlines);
         // A function with Lambda's default timeout never has 3 seconds left.
-        let least_time = LEAST_TIME.min(left(deadlines.deadline, self.now()) / 2);
+        let least_time = MIN_HANDLER_TIME.min(left(deadlines.deadline, self.now()) / 2);
         let mut wait = ClaimWait::new(engine, &protection.id, deadlines);
         while let Some(claim) = last.claim_to_wait_for(retry) {
             let key = slots.free_during(wait.outlast(claim)).await;

@@ -17,7 +17,7 @@ use crate::key::KeySource;
 use crate::message::steps::KeyAdvice;
 use crate::message::{Attempt, Delivery, Message, Source as _, SourceKind};
 use crate::protocol::fingerprint::{ChosenPart, Comparison, Fingerprint, Scheme};
-use crate::protocol::hash::sha256_of;
+use crate::protocol::hash::sha256;
 use crate::protocol::retention::Retention;
 use crate::protocol::verdict::Retry;
 use crate::report::Report;
@@ -124,11 +124,13 @@ impl<B: Send + 'static> EventAdapter<B> {
 
     /// Returns whether `fingerprint_except` applies to the event only if the retention is long enough.
     pub(super) fn exceptions_need_retention(&self, event: &Event) -> bool {
-        self.comparison.has_exceptions() && self.has_producer_key(event) && !event.is_of_stream()
+        self.comparison.has_exceptions() && self.has_producer_key(event) && !event.is_from_stream()
     }
 
     fn has_producer_key(&self, event: &Event) -> bool {
-        self.key.place().is_none_or(|key| key.is_of_producer(event))
+        self.key
+            .place()
+            .is_none_or(|key| key.comes_from_producer(event))
     }
 
     /// Like `read`, but a panic of the user's decoder or key function fails only this event (I6).
@@ -144,10 +146,10 @@ impl<B: Send + 'static> EventAdapter<B> {
             && event.sender.pipe_source().is_some()
             && !self.key_may_be_user_data(event)
         {
-            Delivery::warn_of_lost_identity();
+            Delivery::warn_about_lost_identity();
         }
         let (body, skipped) = (self.decode)(event)?;
-        let key = match self.key.of(&body, |key| key.of(event)) {
+        let key = match self.key.extract(&body, |key| key.extract(event)) {
             Err(error) if !self.needs_key && error.kind() == ErrorKind::MissingKey => None,
             key => Some(key?),
         };
@@ -168,7 +170,7 @@ impl<B: Send + 'static> EventAdapter<B> {
     fn fingerprint(&self, event: &Event, skipped: Vec<&str>) -> Result<Option<Fingerprint>, Error> {
         let comparison = self.comparison.in_effect(
             self.retention,
-            event.is_of_stream(),
+            event.is_from_stream(),
             self.has_producer_key(event),
         );
         let chosen = match comparison {
@@ -214,7 +216,7 @@ impl<B: Send + 'static> EventAdapter<B> {
         let counts = self.key_may_be_user_data(event) && !self.has_chosen_fields();
         if let Some(steps) = attempt.step_context.steps().filter(|_| counts)
             && let Some(kind) = event.detail_type()
-            && !steps.bind("detail-type", &sha256_of(&kind))
+            && !steps.bind("detail-type", &sha256(&kind))
         {
             return Err(RecordError::ForeignSteps(ForeignSteps::DetailType).into());
         }
@@ -246,7 +248,7 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
     fn payload<'a>(&self, event: &'a Event) -> Option<Cow<'a, str>> {
         // The transformer of a pipe may add members that change with each delivery.
         if event.origin().kind == SourceKind::Pipe && !self.key_may_be_user_data(event) {
-            event.payload_of_source().map(Cow::Owned)
+            event.source_payload().map(Cow::Owned)
         } else {
             Some(event.payload_with_additions().into())
         }
@@ -270,7 +272,7 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
         match event.likely_source() {
             None => Retry::Invocation,
             Some(PipeSource::Queue) => Retry::Queue,
-            Some(_) if event.is_of_stream() => Retry::PipeFromStream,
+            Some(_) if event.is_from_stream() => Retry::PipeFromStream,
             Some(_) => Retry::Caller,
         }
     }

@@ -4,7 +4,7 @@
 //! times, and a pipe's enrichment can add other values to each delivery. None of that may make the
 //! second copy fail, so this module finds the producer's part of the event.
 
-use super::payload::{OF_ALL, OF_CHANGE};
+use super::payload::{CHANGE_METADATA, COMMON_METADATA};
 use super::sender::PipeSource;
 use super::source::Event;
 use crate::error::{Cause, Compared, ENDS_COMPARISON, Error, Progress, RecordError};
@@ -46,7 +46,7 @@ impl Event {
                 let payload = ReadPayload::new(message.body(), Vec::new());
                 default_fingerprint(Carrier::Event, payload, except)?.in_form(Form::PipeMessage)
             }
-            None => self.of_record(source, record, skipped, except)?,
+            None => self.fingerprint_record(source, record, skipped, except)?,
         };
         // An enrichment may have changed values that count, also inside the message. But the source
         // never delivers two payloads under one id, so a redelivery always matches.
@@ -114,7 +114,7 @@ impl Event {
     /// Returns the fingerprint of a pipe's record that has no message as text. It covers what the
     /// handler's type reads of the source's payload if that is an object, as DynamoDB's change is.
     /// Otherwise it covers what the type reads of all fields that are not the source's.
-    fn of_record<'a>(
+    fn fingerprint_record<'a>(
         &'a self,
         source: PipeSource,
         record: Raw<'a>,
@@ -130,10 +130,10 @@ impl Event {
         if let Some((kept, object)) = object {
             // A handler may read only what an enrichment has made of the payload.
             count_even_if_skipped(object, &mut skipped);
-            if let Some(event) = AwsEvent::of(object) {
+            if let Some(event) = AwsEvent::recognize(object) {
                 event.leave_out_envelope(&mut skipped);
             }
-            skipped.extend(object.values(|name| OF_CHANGE.contains(&name)));
+            skipped.extend(object.values(|name| CHANGE_METADATA.contains(&name)));
             skipped.extend(record.values(|name| name != kept && name != "eventName"));
         } else {
             let has_payload = record.member(metadata.payload).is_some();
@@ -154,7 +154,7 @@ impl Event {
     fn is_set_by_source(&self, source: PipeSource, name: &str) -> bool {
         let is_of = |source: PipeSource| source.metadata().of_source.contains(&name);
         let is_of_either = || is_of(PipeSource::Queue) || is_of(PipeSource::Stream);
-        OF_ALL.contains(&name)
+        COMMON_METADATA.contains(&name)
             || is_of(source)
             || (self.named_source.is_none() && is_of_either())
             || (name == "attributes" && self.delivery.receive_count().is_some())

@@ -96,18 +96,18 @@ impl EventKey {
 
     /// Returns the event's idempotency key. Fails if the chosen value is missing, or if the key
     /// would be an id that several events of the batch share.
-    pub(super) fn of(&self, event: &Event) -> Result<RecordKey, Error> {
+    pub(super) fn extract(&self, event: &Event) -> Result<RecordKey, Error> {
         let origin = event.origin();
         match (&self.0, origin.kind, origin.id) {
             (KeyKind::Shared(key), SourceKind::Pipe, _) => {
-                key.of(&event.delivery).map_err(|error| {
+                key.extract(&event.delivery).map_err(|error| {
                     error.with_note(
                         "in a pipe, the pointer starts at the whole record. Use `key_by` \
                     to read the key from the message in the record's `body` or `data`",
                     )
                 })
             }
-            (KeyKind::Shared(key), ..) => key.of(&event.delivery).map_err(|mut error| {
+            (KeyKind::Shared(key), ..) => key.extract(&event.delivery).map_err(|mut error| {
                 if event.added_members.is_some() {
                     error = error.with_note(
                         "the payload looks like an AWS event, so its body does not include \
@@ -129,7 +129,7 @@ impl EventKey {
             )),
             (KeyKind::Own, SourceKind::Pipe, Some(_)) => {
                 let source = |delivery: &Delivery| delivery.source_arn().unwrap_or("-").to_owned();
-                Key::parts([Key::from_fn(source), Key::message_id()]).of(&event.delivery)
+                Key::parts([Key::from_fn(source), Key::message_id()]).extract(&event.delivery)
             }
             (KeyKind::Own, _, Some(id)) => {
                 whole_key(Some(id.to_owned()), "the id of the event").map(RecordKey::Own)
@@ -157,9 +157,9 @@ impl EventKey {
 
     /// Returns whether the producer has chosen the key. A `messageId` in the record of a stream or a
     /// broker is the producer's, although it serves as the default key.
-    pub(super) fn is_of_producer(&self, event: &Event) -> bool {
+    pub(super) fn comes_from_producer(&self, event: &Event) -> bool {
         !self.is_assigned_by_aws()
-            || (self.is_default() && event.has_doubtful_id && event.is_of_stream())
+            || (self.is_default() && event.has_doubtful_id && event.is_from_stream())
     }
 
     /// Returns whether the key may contain the producer's data. Such a key is not logged by
@@ -175,7 +175,7 @@ impl EventKey {
 
 fn s3_object(event: &Event) -> Result<RecordKey, Error> {
     let parts = ["/s3/bucket/name", "/s3/object/key", "/s3/object/sequencer"];
-    let name = Key::body("/eventName")?.of(&event.delivery);
+    let name = Key::body("/eventName")?.extract(&event.delivery);
     let has_own_sequencer = |name: &str| {
         ["ObjectCreated:", "ObjectRemoved:", "LifecycleExpiration:"]
             .iter()
@@ -186,7 +186,7 @@ fn s3_object(event: &Event) -> Result<RecordKey, Error> {
         _ => &[],
     };
     let parts = parts.iter().chain(more).copied().map(Key::body);
-    Key::parts(parts.collect::<Result<Vec<_>, _>>()?).of(&event.delivery)
+    Key::parts(parts.collect::<Result<Vec<_>, _>>()?).extract(&event.delivery)
 }
 
 impl fmt::Debug for EventKey {

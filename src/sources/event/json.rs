@@ -38,7 +38,7 @@ impl EventJson {
     /// Serializes a response. A failure is returned as an error, because the response `null` would
     /// tell a pipe that all records are done.
     pub(super) fn write(value: &impl Serialize) -> Result<Self, Error> {
-        RawBuf::of(value).map(Self).map_err(|error| {
+        RawBuf::from_value(value).map(Self).map_err(|error| {
             Error::new(ErrorKind::Event, "the response can't be written as JSON").with_source(error)
         })
     }

@@ -26,7 +26,7 @@ impl<B: Send + 'static> Processor<EventAdapter<B>> {
         let mut by_delivery: HashMap<_, Vec<_>> = HashMap::new();
         for PendingEvent { event, read, .. } in records {
             if let Ok(part) = &*event
-                && let Some(delivery) = part.delivery_of_part()
+                && let Some(delivery) = part.enclosing_delivery()
             {
                 by_delivery.entry(delivery).or_default().push((part, read));
             }
@@ -58,7 +58,7 @@ impl<B: Send + 'static> Processor<EventAdapter<B>> {
 impl Event {
     /// Returns what identifies the delivery of which this record may be a part. A broker's record has
     /// no default key, so its place in the broker counts, such as its offset in Kafka.
-    fn delivery_of_part(&self) -> Option<String> {
+    fn enclosing_delivery(&self) -> Option<String> {
         if self.named_source.is_some_and(PipeSource::is_broker)
             && let Some(id) = self.id_in_source(json::from_str(self.body()).ok()?)
         {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::sender::{PipeSource, Sender};
 use super::source::Event;
 use crate::json::{self, Raw, RawBuf};
-use crate::protocol::hash::sha256_of;
+use crate::protocol::hash::sha256;
 use crate::sources::batch::SkippedContent;
 
 type Object<'a> = BTreeMap<String, Raw<'a>>;
@@ -102,11 +102,11 @@ impl PipeSource {
 
 /// The fields that a DynamoDB stream adds next to the images in a record's `dynamodb`. They are
 /// left out of fingerprints, because they describe the stream record and not the item.
-pub(super) const OF_CHANGE: [&str; 3] =
+pub(super) const CHANGE_METADATA: [&str; 3] =
     ["ApproximateCreationDateTime", "SequenceNumber", "SizeBytes"];
 
 /// The fields of AWS that are left out for every kind of source.
-pub(super) const OF_ALL: [&str; 5] = [
+pub(super) const COMMON_METADATA: [&str; 5] = [
     "awsRegion",
     "eventSource",
     "eventSourceARN",
@@ -134,10 +134,16 @@ impl Event {
             } else {
                 &[]
             };
-            for name in OF_ALL.iter().chain(metadata.of_source).chain(headers) {
+            for name in COMMON_METADATA
+                .iter()
+                .chain(metadata.of_source)
+                .chain(headers)
+            {
                 added.remove(*name);
             }
-            let images = added.get("dynamodb").and_then(|change| images_of(*change));
+            let images = added
+                .get("dynamodb")
+                .and_then(|change| extract_images(*change));
             if let Some(images) = &images {
                 added.insert("dynamodb".to_owned(), images.as_raw());
             }
@@ -179,12 +185,12 @@ impl Event {
 
     /// Returns only the payload that the pipe's source has delivered, without an enrichment's
     /// additions. Returns `None` if a transformer has removed or reshaped it.
-    pub(super) fn payload_of_source(&self) -> Option<String> {
+    pub(super) fn source_payload(&self) -> Option<String> {
         let members: Object<'_> = serde_json::from_str(self.body()).ok()?;
         let text = members.get(self.sender.pipe_source()?.metadata().payload);
         let images = || {
             Some(
-                images_of(*members.get("dynamodb")?)?
+                extract_images(*members.get("dynamodb")?)?
                     .as_raw()
                     .get()
                     .to_owned(),
@@ -228,13 +234,13 @@ impl Event {
         let canonical = json::canonical_without(json, left_out.collect());
         SkippedContent {
             json: json.to_owned(),
-            hash: sha256_of(canonical.as_deref().unwrap_or(json)),
+            hash: sha256(canonical.as_deref().unwrap_or(json)),
         }
     }
 }
 
-fn images_of(change: Raw<'_>) -> Option<RawBuf> {
+fn extract_images(change: Raw<'_>) -> Option<RawBuf> {
     let mut members: Object<'_> = serde_json::from_str(change.get()).ok()?;
-    members.retain(|name, _| !OF_CHANGE.contains(&name.as_str()));
-    RawBuf::of(&members).ok()
+    members.retain(|name, _| !CHANGE_METADATA.contains(&name.as_str()));
+    RawBuf::from_value(&members).ok()
 }

@@ -13,8 +13,8 @@ use super::{Event, EventJson};
 use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
 use crate::message::Delivery;
-use crate::protocol::hash::sha256_of;
-use crate::sources::aws_events::{OF_EVENT_BRIDGE, is_change_of_table};
+use crate::protocol::hash::sha256;
+use crate::sources::aws_events::{EVENT_BRIDGE_FIELDS, is_table_change};
 use crate::store::TOKEN_ATTRIBUTE;
 use crate::transaction::write::table_name;
 
@@ -33,7 +33,7 @@ pub(super) enum Invoker {
 const POLLED: [&str; 3] = ["aws:sqs", "aws:kinesis", "aws:dynamodb"];
 
 /// The fields that AWS puts into an SNS record. Any other field was added by someone else.
-const OF_SNS: [&str; 4] = ["EventSource", "EventSubscriptionArn", "EventVersion", "Sns"];
+const SNS_RECORD_FIELDS: [&str; 4] = ["EventSource", "EventSubscriptionArn", "EventVersion", "Sns"];
 
 impl Event {
     /// Parses a payload that contains one event. Use it to test a handler without a service.
@@ -102,8 +102,8 @@ pub(super) fn events(
                 let added = members_besides(payload.raw(), &["Records"]);
                 let read = |record| {
                     let mut event = Event::record(record)?;
-                    let own =
-                        (event.sender == Sender::Sns).then(|| members_besides(record, &OF_SNS));
+                    let own = (event.sender == Sender::Sns)
+                        .then(|| members_besides(record, &SNS_RECORD_FIELDS));
                     let hashes = added.iter().cloned().chain(own.flatten());
                     event.added_members = hashes.reduce(|all, hash| all + &hash);
                     Ok(event)
@@ -113,7 +113,7 @@ pub(super) fn events(
             None => {
                 let mut event = Event::alone(json);
                 if event.sender == Sender::EventBridge {
-                    event.added_members = members_besides(payload.raw(), &OF_EVENT_BRIDGE);
+                    event.added_members = members_besides(payload.raw(), &EVENT_BRIDGE_FIELDS);
                 }
                 Ok(vec![Ok(event)])
             }
@@ -130,7 +130,7 @@ fn members_besides(object: Raw<'_>, known: &[&str]) -> Option<String> {
         return None;
     }
     let added = serde_json::to_string(&members).ok()?;
-    Some(sha256_of(json::canonical(&added).unwrap_or(added)))
+    Some(sha256(json::canonical(&added).unwrap_or(added)))
 }
 
 /// Fails if the batch contains a change to one of this consumer's idempotency records. Processing
@@ -184,7 +184,7 @@ pub(super) fn refuse_own_records(
 pub(super) fn refuse_table_changes(events: &[Result<Event, Error>]) -> Result<(), Error> {
     if let Some(Ok(first)) = events.first()
         && first.sender == Sender::Pipe(PipeSource::Stream)
-        && data_bytes(first).is_some_and(|data| is_change_of_table(&data))
+        && data_bytes(first).is_some_and(|data| is_table_change(&data))
     {
         return Err(Error::new(
             ErrorKind::Configuration,

@@ -325,21 +325,21 @@ fn warn_once(once: &Once, warning: &str) {
 impl<B: Send + 'static> EventService<B> {
     /// Warns once if `min_lease` exceeds the timeout by more than two minutes. After a crash, all
     /// retries of an asynchronous event, or of a pipe that reads a stream, could then wait in vain.
-    fn warn_of_long_claims(&self, deadline: SystemTime, events: &[Result<Event, Error>]) {
+    fn warn_about_long_claims(&self, deadline: SystemTime, events: &[Result<Event, Error>]) {
         let shared = self.processor.idempotency.shared();
         let timeout = left(deadline, shared.engine.clock.now());
         let beyond = shared.engine.min_lease.saturating_sub(timeout);
         if shared.mode != Mode::ClaimFirst || beyond <= LAST_RETRY_DELAY {
             return;
         }
-        let is_of_stream = |event: &Event| event.sender == Sender::Pipe(PipeSource::Stream);
+        let is_from_stream = |event: &Event| event.sender == Sender::Pipe(PipeSource::Stream);
         let what = match self.invoker {
             Invoker::Direct => {
                 "Lambda's retries of an asynchronous event, which would then all fail. Lower \
                  `min_lease`, or send such events again from its on-failure destination. \
                  More: docs/events.md#if-an-event-fails"
             }
-            Invoker::Pipe if events.iter().flatten().any(is_of_stream) => {
+            Invoker::Pipe if events.iter().flatten().any(is_from_stream) => {
                 "a pipe's retries, which would then all fail. Lower `min_lease`, or allow so many \
                  retries that their timeouts add up to more than that. \
                  More: docs/streams.md#allow-enough-retries-for-a-crash"
@@ -353,7 +353,7 @@ impl<B: Send + 'static> EventService<B> {
     }
 
     /// Warns once if the shape of an event leaves its source or its default key in doubt.
-    fn warn_of_guesses(&self, events: &[Result<Event, Error>]) {
+    fn warn_about_guesses(&self, events: &[Result<Event, Error>]) {
         let key = self.processor.adapter.key.place();
         let has_default_key = key.is_some_and(EventKey::is_default);
         let is_guessed = |event: &Event| {
@@ -400,9 +400,9 @@ impl<B: Send + 'static> EventService<B> {
             shared.refuse_steps_without_key(&KEY_ADVICE)?;
         }
         let deadlines = self.processor.deadlines(context, events.len());
-        self.warn_of_long_claims(deadlines.deadline, &events);
+        self.warn_about_long_claims(deadlines.deadline, &events);
         if shared.needs_keys() {
-            self.warn_of_guesses(&events);
+            self.warn_about_guesses(&events);
         }
         let needs_results = |event: &Event| event.sender.properties().needs_results;
         let mut invocation = Invocation::new(context, deadlines, None)

@@ -301,7 +301,7 @@ impl Event {
     /// Returns whether a pipe has read this event from a stream or a broker, where a failed record
     /// blocks the later ones. A record that shows neither its source nor an id may be an SQS message,
     /// so it does not count.
-    pub(super) fn is_of_stream(&self) -> bool {
+    pub(super) fn is_from_stream(&self) -> bool {
         let is_known = self.named_source.is_some() || self.delivery.message_id().is_some();
         is_known
             && self

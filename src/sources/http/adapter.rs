@@ -119,7 +119,7 @@ impl<T> HttpAdapter<T> {
             self.subject(&parts, Some(&body), &bytes, shared, &mut binding)?
         } else {
             // I10. A `run` in the handler still needs an owner.
-            let scope = self.scope.of(&parts, &mut RequestBinding::default());
+            let scope = self.scope.identify(&parts, &mut RequestBinding::default());
             binding.client = owner(scope.as_deref().unwrap_or(NO_CLIENT));
             KeyOrUnprotected::Unprotected(Reason::Method)
         };
@@ -178,12 +178,15 @@ impl<T> HttpAdapter<T> {
         shared: &Shared,
         binding: &mut RequestBinding,
     ) -> Result<KeyOrUnprotected, Refused> {
-        let scope = self.scope.of(parts, binding).map_err(|error| Refused {
-            status: StatusCode::UNAUTHORIZED,
-            error,
-        })?;
+        let scope = self
+            .scope
+            .identify(parts, binding)
+            .map_err(|error| Refused {
+                status: StatusCode::UNAUTHORIZED,
+                error,
+            })?;
         binding.client = owner(&scope);
-        let key = match self.key.of(parts, body, bytes) {
+        let key = match self.key.extract(parts, body, bytes) {
             Ok(key) => key,
             Err(error)
                 if self.missing_key == MissingKey::RunUnprotected
@@ -201,7 +204,7 @@ impl<T> HttpAdapter<T> {
         };
         let route = match &self.route {
             Some(route) => {
-                if let Some(parameters) = context::parameters_of_prefix(parts) {
+                if let Some(parameters) = context::prefix_parameters(parts) {
                     binding.set(BoundPart::Parameters, &parameters);
                 }
                 let route = route(parts);
@@ -219,9 +222,9 @@ impl<T> HttpAdapter<T> {
                 context::path(parts).to_owned()
             }
         };
-        let whole = || fingerprint::of(parts, &route, bytes);
+        let whole = || fingerprint::compute(parts, &route, bytes);
         let chosen = match (compares_requests, &self.fingerprint_at) {
-            (true, Some(part)) => Some(part.compute(Some(Wrapper::Http), text_of(bytes)?)?),
+            (true, Some(part)) => Some(part.compute(Some(Wrapper::Http), body_text(bytes)?)?),
             (true, None) => {
                 if let Some(query) = fingerprint::ordered_query(parts) {
                     binding.set(BoundPart::Query, &query);
@@ -254,7 +257,7 @@ impl<T> HttpAdapter<T> {
 }
 
 impl<T> KeyLocation<T> {
-    fn of(&self, parts: &Parts, body: Option<&T>, bytes: &Bytes) -> Result<RecordKey, Error> {
+    fn extract(&self, parts: &Parts, body: Option<&T>, bytes: &Bytes) -> Result<RecordKey, Error> {
         match (self, body) {
             (Self::Header(name), _) => key_header::key_in(&parts.headers, name).map(RecordKey::Own),
             (Self::Body(pointer), _) => key_in_body(bytes, pointer).map(RecordKey::Own),
@@ -305,7 +308,7 @@ fn key_in_body(bytes: &Bytes, pointer: &Pointer) -> Result<String, Error> {
         let text = format!("no idempotency key: {place} {what}");
         Error::new(ErrorKind::InvalidKey, text)
     };
-    let text = text_of(bytes)?;
+    let text = body_text(bytes)?;
     let not_json = |error: serde_json::Error| {
         let fault = json::describe(&error);
         unusable(&format!(
@@ -320,7 +323,7 @@ fn key_in_body(bytes: &Bytes, pointer: &Pointer) -> Result<String, Error> {
     }
 }
 
-fn text_of(bytes: &Bytes) -> Result<&str, Error> {
+fn body_text(bytes: &Bytes) -> Result<&str, Error> {
     std::str::from_utf8(bytes).map_err(|error| {
         let at = error.valid_up_to();
         Error::new(

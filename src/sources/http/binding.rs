@@ -11,7 +11,7 @@ use http::header::{HeaderName, HeaderValue};
 
 use super::reply::Reply;
 use crate::message::steps::RecordedSteps;
-use crate::protocol::hash::{sha256_hex, sha256_of};
+use crate::protocol::hash::{sha256, sha256_hex};
 
 /// The scope of a service whose clients are not told apart.
 pub(super) const ANONYMOUS: &str = "anonymous";
@@ -52,7 +52,7 @@ pub(super) struct RequestBinding {
 impl RequestBinding {
     /// Requires a retry to have this value for the part.
     pub(super) fn set(&mut self, part: BoundPart, value: &str) {
-        self.set_hash(part, sha256_of(value));
+        self.set_hash(part, sha256(value));
     }
 
     /// Requires a retry to have the same scope, method and route as this request, unless the scope

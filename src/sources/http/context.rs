@@ -65,7 +65,7 @@ fn path_outside_lambda(parts: &Parts) -> &str {
 
 /// Returns the values of the parameters in the prefix that an axum router has removed from the
 /// path, such as `7` for `nest("/accounts/{id}", …)`. A retry has to have the same values.
-pub(super) fn parameters_of_prefix(parts: &Parts) -> Option<String> {
+pub(super) fn prefix_parameters(parts: &Parts) -> Option<String> {
     let prefix = parts.extensions.get::<NestedPath>()?.as_str();
     let OriginalUri(uri) = parts.extensions.get()?;
     let segments = prefix.split('/').zip(uri.path().split('/'));
@@ -138,7 +138,7 @@ pub(super) fn authorized_client(parts: &Parts) -> Option<String> {
     ];
     let client = principal.or_else(|| identity.into_iter().find_map(text))?;
     let arn = text("/authorizer/iam/userArn").unwrap_or_default();
-    Some(match role_of(client) {
+    Some(match iam_role(client) {
         // CloudFront has also named its sessions after edge locations, which differ between a
         // viewer's retries.
         Some(role) if arn.contains(CLOUDFRONT_ROLE) => [role, CLOUDFRONT_SESSION].concat(),
@@ -152,7 +152,7 @@ pub(super) fn client(id: &str) -> Option<&str> {
 }
 
 /// Returns the id of the IAM role, if this client is a session of one.
-pub(super) fn role_of(client: &str) -> Option<&str> {
+pub(super) fn iam_role(client: &str) -> Option<&str> {
     let (id, _session) = client.split_once(':')?;
     id.starts_with("AROA").then_some(id)
 }

@@ -8,17 +8,17 @@ use http::request::Parts;
 
 use crate::json;
 use crate::protocol::fingerprint::{Fingerprint, Scheme};
-use crate::protocol::hash::sha256_of;
+use crate::protocol::hash::sha256;
 
 /// Returns the fingerprint of the method, the route, the query and the body. A JSON body is hashed
 /// in its canonical form.
-pub(super) fn of(parts: &Parts, route: &str, body: &[u8]) -> Fingerprint {
+pub(super) fn compute(parts: &Parts, route: &str, body: &[u8]) -> Fingerprint {
     let mut query: Vec<&str> = parts.uri.query().unwrap_or_default().split('&').collect();
     query.sort_unstable();
     let text = std::str::from_utf8(body).ok();
     let (kind, content) = match text.and_then(|text| json::canonical(text).ok()) {
         Some(json) => ("json", json),
-        None => ("bytes", sha256_of(without_boundary(parts, body))),
+        None => ("bytes", sha256(without_boundary(parts, body))),
     };
     let request = [
         &parts.method.as_str().to_ascii_uppercase(),

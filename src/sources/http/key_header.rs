@@ -9,7 +9,7 @@ use crate::error::{Error, ErrorKind};
 use crate::protocol::record_id::spells_none;
 
 /// The longest key in a header, in bytes.
-const LONGEST_KEY: usize = 255;
+const MAX_KEY_BYTES: usize = 255;
 
 /// Returns the idempotency key in the header `name`. Fails if the header is missing or repeated, or
 /// if its value is not a valid key.
@@ -18,7 +18,7 @@ pub(super) fn key_in(headers: &HeaderMap, name: &HeaderName) -> Result<String, E
         Error::new(
             ErrorKind::InvalidKey,
             format!(
-                "the header {name} {what}; send one value of 1 to {LONGEST_KEY} printable ASCII characters"
+                "the header {name} {what}; send one value of 1 to {MAX_KEY_BYTES} printable ASCII characters"
             ),
         )
     };
@@ -61,7 +61,7 @@ pub(super) fn key_in(headers: &HeaderMap, name: &HeaderName) -> Result<String, E
             "is `{key}`, which stands for a missing id"
         )));
     }
-    if key.len() > LONGEST_KEY {
+    if key.len() > MAX_KEY_BYTES {
         return Err(unusable(&format!("has {} characters", key.len())));
     }
     Ok(key)

@@ -17,7 +17,7 @@ use crate::error::{Cause, Error, ErrorKind, OwnerKind, RecordError, Refused};
 
 /// The largest `Retry-After`, in seconds. The attempt that holds the key usually finishes long
 /// before its lease ends.
-const LONGEST_WAIT: u64 = 5;
+const MAX_RETRY_AFTER_SECONDS: u64 = 5;
 
 /// The page that error responses about a key link to, unless the user has set another.
 pub(super) const DRAFT: &str =
@@ -167,11 +167,11 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
     let link = status.is_client_error().then_some(documentation);
     let mut reply = problem(status, kind, detail, link);
     let wait = match status {
-        StatusCode::CONFLICT => error.held_until().map_or(LONGEST_WAIT, |end| {
+        StatusCode::CONFLICT => error.held_until().map_or(MAX_RETRY_AFTER_SECONDS, |end| {
             let rest = left(end, now) + Duration::from_millis(999);
-            rest.as_secs().clamp(1, LONGEST_WAIT)
+            rest.as_secs().clamp(1, MAX_RETRY_AFTER_SECONDS)
         }),
-        StatusCode::SERVICE_UNAVAILABLE => LONGEST_WAIT,
+        StatusCode::SERVICE_UNAVAILABLE => MAX_RETRY_AFTER_SECONDS,
         _ => return reply,
     };
     reply.set_header(RETRY_AFTER, HeaderValue::from(wait));

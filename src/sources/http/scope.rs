@@ -145,12 +145,16 @@ impl Scope {
     /// Returns the part of the record's key that identifies the client. If that is an IAM role that
     /// several clients may share, adds the session to `binding`, so that only the same session gets
     /// the stored reply.
-    pub(super) fn of(&self, parts: &Parts, binding: &mut RequestBinding) -> Result<String, Error> {
+    pub(super) fn identify(
+        &self,
+        parts: &Parts,
+        binding: &mut RequestBinding,
+    ) -> Result<String, Error> {
         let client = match &self.0 {
             Rule::Anonymous => return Ok(ANONYMOUS.to_owned()),
             Rule::Authorizer | Rule::IamRole | Rule::IamSession => {
                 context::authorized_client(parts).map(|client| {
-                    let Some(role) = context::role_of(&client) else {
+                    let Some(role) = context::iam_role(&client) else {
                         return client;
                     };
                     match (&self.0, context::is_shared_session(&client)) {

@@ -102,7 +102,7 @@ impl<B> SqsAdapter<B> {
         body: &B,
         skipped: Vec<&'a str>,
     ) -> Result<(Option<RecordKey>, Option<Fingerprint>), Error> {
-        let key = match self.key.of(body, |key| key.of(delivery)) {
+        let key = match self.key.extract(body, |key| key.extract(delivery)) {
             Ok(key) => key,
             Err(error)
                 if (self.missing_key == MissingKey::RunUnprotected || !self.needs_key)
@@ -115,7 +115,7 @@ impl<B> SqsAdapter<B> {
         let fingerprint =
             match self
                 .comparison
-                .in_effect(self.retention, false, self.has_key_of_producer())
+                .in_effect(self.retention, false, self.has_producer_key())
             {
                 Comparison::Read { except } => {
                     let payload = ReadPayload {
@@ -135,7 +135,7 @@ impl<B> SqsAdapter<B> {
         Ok((Some(key), fingerprint))
     }
 
-    pub(super) fn has_key_of_producer(&self) -> bool {
+    pub(super) fn has_producer_key(&self) -> bool {
         self.key.place().is_none_or(Key::is_user_data)
     }
 }
@@ -154,7 +154,7 @@ impl<B: Send + 'static> Adapter for SqsAdapter<B> {
             return Err(*problem);
         }
         if delivery.has_lost_identity() && self.needs_key && self.may_use_identity() {
-            Delivery::warn_of_lost_identity();
+            Delivery::warn_about_lost_identity();
         }
         let is_redelivered = delivery.receive_count().is_some_and(|count| count > 1);
         self.envelope.unwrap(&mut delivery)?;
@@ -197,7 +197,7 @@ impl<B: Send + 'static> Adapter for SqsAdapter<B> {
     }
 
     fn key_may_be_user_data(&self, _: &Delivery) -> bool {
-        self.has_key_of_producer()
+        self.has_producer_key()
     }
 
     fn retry(&self, _: &SqsRecord) -> Retry {

@@ -22,7 +22,7 @@ use crate::runtime::clock::Clock;
 use crate::sources::batch::{Lane, LaneEffect, LaneState, Slots, run_lanes};
 
 /// The largest batch that is too small for lazy parsing to save memory.
-const LARGEST_SMALL_BATCH: usize = 10;
+const MAX_SMALL_BATCH: usize = 10;
 
 /// A batch of SQS records as Lambda delivers it, each still unread.
 ///
@@ -45,9 +45,9 @@ pub struct SqsBatch {
 }
 
 impl SqsBatch {
-    pub(super) fn of_records(records: impl IntoIterator<Item = impl Serialize>) -> Self {
+    pub(super) fn from_records(records: impl IntoIterator<Item = impl Serialize>) -> Self {
         // A record that can't be written as JSON counts as unreadable, and fails alone.
-        let raw = |record| RawBuf::of(&record).unwrap_or_else(|_| RawBuf::null());
+        let raw = |record| RawBuf::from_value(&record).unwrap_or_else(|_| RawBuf::null());
         Self {
             records: records.into_iter().map(raw).collect(),
         }
@@ -97,7 +97,7 @@ impl SqsBatch {
     /// records take more memory. A FIFO batch is parsed at once, because its message groups decide
     /// the order.
     pub(super) fn read(self) -> Result<Records, Error> {
-        let is_one_by_one = self.len() > LARGEST_SMALL_BATCH && self.is_standard();
+        let is_one_by_one = self.len() > MAX_SMALL_BATCH && self.is_standard();
         let records = self.records.into_iter().enumerate();
         let mut records = records.map(|(position, raw)| SqsRecord::read(position, raw.as_raw()));
         if is_one_by_one {
@@ -226,7 +226,7 @@ impl Visitor<'_> for IsRecords {
 
 impl From<SqsEvent> for SqsBatch {
     fn from(event: SqsEvent) -> Self {
-        Self::of_records(&event.records)
+        Self::from_records(&event.records)
     }
 }
 
@@ -282,7 +282,7 @@ impl Records {
     {
         match self {
             Self::Fifo(records) => {
-                run_lanes(records, group_of, concurrency, clock, process).await;
+                run_lanes(records, take_lane, concurrency, clock, process).await;
             }
             Self::Standard(records) => {
                 let slots = Slots::new(concurrency);
@@ -298,7 +298,7 @@ impl Records {
 ///
 /// A record that is certainly of a standard queue and has no group runs on its own. Its failure
 /// holds up no other message.
-fn group_of(record: &mut SqsRecord) -> Lane {
+fn take_lane(record: &mut SqsRecord) -> Lane {
     let group = record.delivery.group_id().filter(|group| !group.is_empty());
     if let Some(group) = group {
         return Lane::Of(group.to_owned());

@@ -15,7 +15,7 @@ use super::service::SqsService;
 use crate::engine;
 use crate::error::{Error, Progress, RecordError};
 use crate::message::Delivery;
-use crate::message::steps::names_of_results;
+use crate::message::steps::result_names;
 use crate::protocol::fingerprint::{Fingerprint, ReadPayload};
 use crate::protocol::record::{Lease, Moment};
 use crate::protocol::record_id::{Namespace, RecordKey};
@@ -212,8 +212,10 @@ impl<B: Send + 'static> SqsService<B> {
         let mut claim = ClaimRequest::new(&*record_id, token, lease, 0, Moment::at(now));
         let mut fingerprints = self.processor.fingerprints(&message);
         fingerprints.add_exact_key(key);
-        (claim.fingerprint, claim.of_whole_payload) =
-            (fingerprints.to_store, fingerprints.of_whole_payload);
+        (claim.fingerprint, claim.whole_payload_fingerprint) = (
+            fingerprints.to_store,
+            fingerprints.whole_payload_fingerprint,
+        );
         if shared.engine.steps {
             claim.steps = ClaimedSteps::Continue;
         }
@@ -242,7 +244,7 @@ impl<B: Send + 'static> SqsService<B> {
             .or(with_work)
             .or(begun)
             .and_then(|record| record.fingerprint.clone());
-        let of_steps = claim.of_whole_payload.as_ref().or(own);
+        let of_steps = claim.whole_payload_fingerprint.as_ref().or(own);
         let is_done_with_another_payload = completed.is_some()
             && fingerprint
                 .as_ref()
@@ -261,7 +263,7 @@ impl<B: Send + 'static> SqsService<B> {
             record_id: Some(record_id.into()),
             has_record: !matches!(view, RecordView::Nothing),
             is_by_version,
-            steps: living.map_or(0, |record| names_of_results(&record.steps).count()),
+            steps: living.map_or(0, |record| result_names(&record.steps).count()),
             is_parked: living.is_some_and(Record::is_parked),
             repeats_work: living.is_none() && with_work.is_some(),
             is_done: completed.is_some_and(|record| !record.contradicts(own))

@@ -7,7 +7,7 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::{Map, Value, json};
 
 /// Returns the record for a message from the queue with this ARN.
-pub fn record_of(message: &Message, arn: &str) -> Value {
+pub fn to_lambda_record(message: &Message, arn: &str) -> Value {
     let attributes = message.attributes.iter().flatten();
     let attributes: Map<String, Value> = attributes
         .map(|(name, value)| (name.as_str().to_owned(), value.as_str().into()))

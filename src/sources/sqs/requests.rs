@@ -11,8 +11,8 @@ use aws_sdk_sqs::types::{
 use futures_util::StreamExt as _;
 
 use crate::engine::{RequestOutcome, RetryBudget};
-use crate::sending::entries::{CONCURRENCY, Failures, MOST_BYTES};
-pub(crate) use crate::sending::entries::{Entries, MOST_ENTRIES, NO_TIME, reason, text_attribute};
+use crate::sending::entries::{CONCURRENCY, Failures, MAX_BYTES};
+pub(crate) use crate::sending::entries::{Entries, MAX_ENTRIES, NO_TIME, reason, text_attribute};
 
 /// SQS's answer for each entry, or the reason why the whole request failed.
 pub(crate) type Answer = Result<Entries, String>;
@@ -114,7 +114,7 @@ pub(crate) fn pack(runs: impl IntoIterator<Item = (Range<usize>, usize)>) -> Vec
     for (numbers, size) in runs {
         match groups.last_mut() {
             Some(group)
-                if group.len() + numbers.len() <= MOST_ENTRIES && bytes + size <= MOST_BYTES =>
+                if group.len() + numbers.len() <= MAX_ENTRIES && bytes + size <= MAX_BYTES =>
             {
                 group.extend(numbers);
                 bytes += size;

@@ -487,10 +487,10 @@ impl<B: Send + 'static> SqsService<B> {
             adapter.envelope.check_default_key()?;
             shared.refuse_steps_without_key(&KEY_ADVICE)?;
         }
-        if adapter.key.place().is_some_and(Key::is_of_powertools) {
+        if adapter.key.place().is_some_and(Key::is_powertools) {
             shared.require_retention()?;
         }
-        if adapter.comparison.has_exceptions() && adapter.has_key_of_producer() {
+        if adapter.comparison.has_exceptions() && adapter.has_producer_key() {
             shared.require_retention_to_compare()?;
         }
         Ok(())

@@ -13,9 +13,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::decoder::{Decoder, of_read};
+use super::decoder::{Decoder, read_fingerprint};
 use super::parking::{ParkedKey, ParkingContext};
-use super::payload::{HEADERS, PAYLOAD, text_of};
+use super::payload::{HEADERS, PAYLOAD, payload_text};
 use super::reader::Reader;
 use super::record::StreamRecord;
 use crate::engine::{self, AttemptReport, Success, WorkError};
@@ -88,7 +88,7 @@ struct Keyed<B> {
     /// The body, if the key comes from it.
     body: Option<B>,
     /// The default fingerprint, if the default comparison applies.
-    of_read: Option<Fingerprint>,
+    read_fingerprint: Option<Fingerprint>,
 }
 
 impl<B, S> StreamAdapter<B, S> {
@@ -127,7 +127,7 @@ impl<B, S: Source> StreamAdapter<B, S> {
             // Kafka can reuse an identity, so the record would be parked under its identity plus a
             // hash of its content. An earlier delivery may have been stored under the plain
             // identity, so that id is looked up, too.
-            let own = format!("{identity}#{}", self.hash_of(&source, &lane));
+            let own = format!("{identity}#{}", self.content_hash(&source, &lane));
             other_ids.push(other_id(&replace(identity, own), Some(content)));
         }
         let report_fields = ReportFields {
@@ -170,8 +170,15 @@ impl<B, S: Source> StreamAdapter<B, S> {
             other_ids.extend(identity.as_deref().map(|identity| other_id(identity, None)));
         }
         let found = match (read, &identity) {
-            (Ok(Keyed { key, body, of_read }), _) => {
-                fingerprint = fingerprint.or(of_read);
+            (
+                Ok(Keyed {
+                    key,
+                    body,
+                    read_fingerprint,
+                }),
+                _,
+            ) => {
+                fingerprint = fingerprint.or(read_fingerprint);
                 Ok((body.map(Ok), parking_for(&key, true), key))
             }
             // Without a key, the record is parked under its identity.
@@ -216,7 +223,7 @@ impl<B, S: Source> StreamAdapter<B, S> {
         if !(self.reader.may_share_identity)(source) {
             return None;
         }
-        let content = self.hash_of(source, lane);
+        let content = self.content_hash(source, lane);
         match identity {
             Some(identity) if self.has_key_by() => {
                 *identity += &format!("#{content}");
@@ -228,15 +235,15 @@ impl<B, S: Source> StreamAdapter<B, S> {
 
     /// Returns a hash of the exact ordering key (such as the partition key), payload and headers.
     /// It tells apart stream records that have the same identity.
-    fn hash_of(&self, source: &S, lane: &Lane) -> String {
+    fn content_hash(&self, source: &S, lane: &Lane) -> String {
         let key = match lane {
             Lane::Of(key) => key.as_str(),
             _ => "",
         };
         let (payload, keys) = ((self.reader.payload)(source), (self.reader.keys)(source));
         match keys.get(HEADERS) {
-            Some(headers) => sha256_hex(&[key, &text_of(&payload), &text_of(headers)]),
-            None => sha256_hex(&[key, &text_of(&payload)]),
+            Some(headers) => sha256_hex(&[key, &payload_text(&payload), &payload_text(headers)]),
+            None => sha256_hex(&[key, &payload_text(&payload)]),
         }
     }
 
@@ -262,9 +269,9 @@ impl<B, S: Source> StreamAdapter<B, S> {
         let payload = (self.reader.payload)(source);
         let lacks_fields = matches!(part, ChosenPart::At(_)) && (self.reader.is_deletion)(source);
         Ok(Some(if lacks_fields {
-            Fingerprint::from_body(None, &text_of(&payload)).for_deletion()
+            Fingerprint::from_body(None, &payload_text(&payload)).for_deletion()
         } else {
-            part.compute(None, &text_of(&payload))?
+            part.compute(None, &payload_text(&payload))?
         }))
     }
 
@@ -292,7 +299,7 @@ impl<B, S: Source> StreamAdapter<B, S> {
             Some(decode) => decode(source, except),
             None => {
                 let payload = (self.reader.payload)(source);
-                let fingerprint = of_read(&text_of(&payload), Vec::new(), except);
+                let fingerprint = read_fingerprint(&payload_text(&payload), Vec::new(), except);
                 Ok(((self.decoder.body)(source)?, fingerprint))
             }
         }
@@ -305,13 +312,13 @@ impl<B, S: Source> StreamAdapter<B, S> {
             return Ok(Keyed {
                 key: identity(&())?,
                 body: None,
-                of_read: None,
+                read_fingerprint: None,
             });
         }
-        let (body, of_read) = self.decode_to_compare(source)?;
+        let (body, read_fingerprint) = self.decode_to_compare(source)?;
         let key = self
             .key
-            .of(&body, identity)
+            .extract(&body, identity)
             .or_else(|error| match error.kind() {
                 // Without records, the key only serves to derive downstream keys.
                 ErrorKind::MissingKey if !self.needs_key => identity(&()),
@@ -321,7 +328,7 @@ impl<B, S: Source> StreamAdapter<B, S> {
             Ok(key) => Ok(Keyed {
                 key,
                 body: Some(body),
-                of_read,
+                read_fingerprint,
             }),
             Err(error) => {
                 panic::drop_contained(body, "the body");
@@ -395,7 +402,11 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
     fn payload<'a>(&self, source: &'a S) -> Option<Cow<'a, str>> {
         // The payload counts also under the default key: an operator may invoke the function with a
         // corrected record.
-        Some(text_of(&(self.reader.payload)(source)).into_owned().into())
+        Some(
+            payload_text(&(self.reader.payload)(source))
+                .into_owned()
+                .into(),
+        )
     }
 
     fn key_may_be_user_data(&self, _: &S) -> bool {

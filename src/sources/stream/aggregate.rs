@@ -27,7 +27,7 @@ pub(super) const MAGIC: [u8; 4] = [0xF3, 0x89, 0x9A, 0xC2];
 const CHECKSUM_BYTES: usize = 16;
 
 /// A partition key has up to 256 characters.
-const LONGEST_KEY_BYTES: usize = 4 * 256;
+const MAX_PARTITION_KEY_BYTES: usize = 4 * 256;
 
 /// One record inside an aggregate, as the producer gave it to the Kinesis Producer Library. It holds
 /// only where the aggregate has its bytes, because many parts can share one long partition key.
@@ -84,7 +84,10 @@ fn parts(message: &[u8]) -> Option<Vec<Part>> {
             }
         }
         Some(Part {
-            partition_key: place(key.filter(|key| key.len() <= LONGEST_KEY_BYTES)?.as_bytes()),
+            partition_key: place(
+                key.filter(|key| key.len() <= MAX_PARTITION_KEY_BYTES)?
+                    .as_bytes(),
+            ),
             data: place(data?),
         })
     };

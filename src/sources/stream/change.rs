@@ -64,7 +64,7 @@ impl<T: DeserializeOwned> Change<T> {
 /// Returns the texts of the old and the new image in the `payload` of a parked change.
 pub(super) fn parked_images(payload: &str) -> Result<[Option<&str>; 2], Error> {
     let payload = serde_json::from_str(payload).map_err(|_| no_change())?;
-    let images = Members::of(payload).ok_or_else(no_change)?;
+    let images = Members::parse(payload).ok_or_else(no_change)?;
     let images = [images.get("OldImage")?, images.get("NewImage")?];
     Ok(images.map(|image| image.map(Raw::get)))
 }

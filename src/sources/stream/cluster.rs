@@ -21,7 +21,7 @@ impl Cluster {
     /// Returns the cluster's name: its ARN, or else `original_servers`, or else the event's
     /// bootstrap servers. Returns `None` if all are missing, and fails if `original_servers` is
     /// needed but malformed.
-    pub(super) fn of(
+    pub(super) fn identify(
         event: &Members<'_>,
         original_servers: Option<&str>,
     ) -> Result<Option<Self>, Error> {

@@ -31,7 +31,7 @@ impl<B, S> Clone for Decoder<B, S> {
 
 /// Returns the default fingerprint of a payload. `skipped` are the slices of `body` that the
 /// handler's type has not read.
-pub(super) fn of_read<'a>(
+pub(super) fn read_fingerprint<'a>(
     body: &'a str,
     skipped: Vec<&'a str>,
     except: &[Pointer],
@@ -48,5 +48,5 @@ pub(super) fn json_with_fingerprint<B: serde::de::DeserializeOwned>(
     let (body, skipped) = crate::sources::decode::decode_json_with_skipped(data)?;
     // The data has decoded, so it is UTF-8.
     let text = std::str::from_utf8(data).unwrap_or_default();
-    Ok((body, of_read(text, skipped, except)))
+    Ok((body, read_fingerprint(text, skipped, except)))
 }

@@ -57,7 +57,7 @@ impl Names {
     /// Returns the top-level fields of an event. Fails if the event is not a JSON object, or
     /// belongs to a tumbling window.
     pub(super) fn members<'a>(&self, event: Raw<'a>) -> Result<Members<'a>, Error> {
-        let Some(members) = Members::of(event) else {
+        let Some(members) = Members::parse(event) else {
             return Err(if event.get().starts_with('[') {
                 self.refuse(
                     "it is an array, as EventBridge Pipes sends it. Replace the pipe with an event source \
@@ -96,7 +96,7 @@ impl Names {
         let records = records
             .elements()
             .ok_or_else(|| self.refuse(&format!("its `{}` is not an array", self.records)))?;
-        if let Some(first) = records.first().and_then(|first| Members::of(*first)) {
+        if let Some(first) = records.first().and_then(|first| Members::parse(*first)) {
             self.check_source(&first)?;
         }
         Ok(records)

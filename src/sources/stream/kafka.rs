@@ -11,7 +11,7 @@ use super::cluster::Cluster;
 use super::decoder::{Decoder, json_with_fingerprint};
 use super::event::Names;
 use super::members::{Members, unreadable};
-use super::payload::{HEADERS, payload_of, text_of};
+use super::payload::{HEADERS, encode_payload, payload_text};
 use super::reader::{Batch, Reader, base64, only};
 use super::record::{Fault, StreamRecord};
 use super::response::{ItemIdentifier, StreamPosition};
@@ -36,12 +36,12 @@ const READER: Reader<KafkaRecord> = Reader {
     read,
     split: only,
     share: KafkaRecord::clone,
-    payload: |record| attribute_of(record.value()),
+    payload: |record| to_attribute(record.value()),
     keys: |record| {
-        let key = attribute_of(record.key.as_deref());
+        let key = to_attribute(record.key.as_deref());
         // A name can repeat, or be empty.
         let headers = record.headers.iter().map(|(name, value)| {
-            AttributeValue::L(vec![payload_of(name.as_bytes()), payload_of(value)])
+            AttributeValue::L(vec![encode_payload(name.as_bytes()), encode_payload(value)])
         });
         [
             ("key".to_owned(), key),
@@ -54,7 +54,7 @@ const READER: Reader<KafkaRecord> = Reader {
         // JSON is compared in its canonical form, because Lambda may generate the text from a
         // schema.
         let parts = [record.key(), record.value()]
-            .map(|part| Fingerprint::from_body(None, &text_of(&attribute_of(part))));
+            .map(|part| Fingerprint::from_body(None, &payload_text(&to_attribute(part))));
         Some(Scheme::Kafka.fingerprint(&parts.each_ref().map(Fingerprint::as_str)))
     },
     payload_members: &[],
@@ -63,8 +63,8 @@ const READER: Reader<KafkaRecord> = Reader {
     table: |_| None,
 };
 
-fn attribute_of(key_or_value: Option<&[u8]>) -> AttributeValue {
-    key_or_value.map_or(AttributeValue::Null(true), payload_of)
+fn to_attribute(key_or_value: Option<&[u8]>) -> AttributeValue {
+    key_or_value.map_or(AttributeValue::Null(true), encode_payload)
 }
 
 impl Idempotency {
@@ -285,7 +285,7 @@ impl fmt::Debug for KafkaRecord {
 fn read(event: Raw<'_>, original_servers: Option<&str>) -> Result<Batch<KafkaRecord>, Error> {
     let event = NAMES.members(event)?;
     NAMES.check_source(&event)?;
-    let cluster = Cluster::of(&event, original_servers)?;
+    let cluster = Cluster::identify(&event, original_servers)?;
     let partitions = NAMES.records(&event)?;
     let partitions = partitions
         .members()
@@ -324,7 +324,7 @@ impl Partition<'_> {
     /// run in order. An error is kept in the result, so that it fails only this record.
     fn read(&self, raw: Raw<'_>) -> StreamRecord<KafkaRecord> {
         let mut fault = Fault::default();
-        let members = fault.require(Members::of(raw), "the record is not a JSON object");
+        let members = fault.require(Members::parse(raw), "the record is not a JSON object");
         let source = match &members {
             Some(members) => self.read_fields(members, &mut fault),
             None => KafkaRecord::default(),

@@ -10,7 +10,7 @@ use super::aggregate;
 use super::decoder::{Decoder, json_with_fingerprint};
 use super::event::Names;
 use super::members::{Members, unreadable};
-use super::payload::payload_of;
+use super::payload::encode_payload;
 use super::reader::{Batch, KeyRisk, Reader, Records, base64, only, sequence_number, time};
 use super::record::{Fault, StreamRecord};
 use super::response::{ItemIdentifier, StreamPosition};
@@ -21,7 +21,7 @@ use crate::json::Raw;
 use crate::message::source::sealed::Sealed;
 use crate::message::{Handler, HandlerError, Origin, Source, SourceKind};
 use crate::protocol::record_id::join;
-use crate::sources::aws_events::is_change_of_table;
+use crate::sources::aws_events::is_table_change;
 use crate::sources::batch::Lane;
 use crate::sources::decode::{decode_error, decode_json};
 
@@ -35,14 +35,16 @@ const READER: Reader<KinesisRecord> = Reader {
     read: |event, _| read(event),
     split,
     share: KinesisRecord::clone,
-    payload: |record| payload_of(&record.data),
+    payload: |record| encode_payload(&record.data),
     keys: |record| {
         [
             ("key", &record.partition_key),
             ("stream", &record.stream_arn),
         ]
         .into_iter()
-        .filter_map(|(name, text)| Some((name.to_owned(), payload_of(text.as_ref()?.as_bytes()))))
+        .filter_map(|(name, text)| {
+            Some((name.to_owned(), encode_payload(text.as_ref()?.as_bytes())))
+        })
         .collect()
     },
     content: |_| None,
@@ -64,7 +66,7 @@ const AGGREGATES: &str = "the stream has aggregates of the Kinesis Producer Libr
     Take the key from the body with `.key_by(…)`, and add `park_permanent`. \
     More: docs/streams.md#choose-a-key";
 
-const CHANGES_OF_TABLE: &str = "the stream holds the changes of a DynamoDB table, so nothing was run: \
+const HOLDS_TABLE_CHANGES: &str = "the stream holds the changes of a DynamoDB table, so nothing was run: \
     DynamoDB can write a change twice, and with the default key, it would take effect twice. Name each \
     change with `key_by`, and add `park_permanent` in the same deployment. If the function is already \
     deployed, first follow the row for a Kinesis function with the default key in CHANGELOG.md#upgrading. \
@@ -263,9 +265,9 @@ fn read(event: Raw<'_>) -> Result<Batch<KinesisRecord>, Error> {
     let records: Vec<_> = records.map(read_record).collect();
     let key_risk = if records
         .first()
-        .is_some_and(|first| is_change_of_table(&first.source.data))
+        .is_some_and(|first| is_table_change(&first.source.data))
     {
-        Some(KeyRisk::Refusal(CHANGES_OF_TABLE.to_owned()))
+        Some(KeyRisk::Refusal(HOLDS_TABLE_CHANGES.to_owned()))
     } else {
         let has_parts = records.iter().any(|record| record.parts.is_some());
         has_parts.then_some(KeyRisk::Warning(AGGREGATES))
@@ -312,7 +314,7 @@ fn split(record: StreamRecord<KinesisRecord>) -> Records<KinesisRecord> {
 
 /// Reads as many fields of a Kinesis record as possible, and keeps the first error in `fault`.
 fn read_fields(raw: Raw<'_>, fault: &mut Fault) -> KinesisRecord {
-    let Some(record) = fault.require(Members::of(raw), "the record is not a JSON object") else {
+    let Some(record) = fault.require(Members::parse(raw), "the record is not a JSON object") else {
         return KinesisRecord::default();
     };
     let kinesis = fault.keep(record.object("kinesis"));

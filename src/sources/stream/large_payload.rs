@@ -9,9 +9,9 @@ use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::members::unreadable;
-use super::payload::{PAYLOAD, payload_of};
+use super::payload::{PAYLOAD, encode_payload};
 use crate::error::{Error, ErrorKind};
-use crate::protocol::hash::{sha256_hex, sha256_of};
+use crate::protocol::hash::{sha256, sha256_hex};
 use crate::store::read_error;
 use crate::transaction::item::Item;
 
@@ -20,7 +20,7 @@ const PART_BYTES: usize = 350 * 1024;
 
 /// The largest payload that is parked. A transaction holds 4 MB, with the parked item itself and an
 /// idempotency record that steps may have filled.
-pub(super) const LARGEST_PAYLOAD_BYTES: usize = 10 * PART_BYTES;
+pub(super) const MAX_PAYLOAD_BYTES: usize = 10 * PART_BYTES;
 
 const PARTS: &str = "payload_parts";
 const PART_OF: &str = "part_of";
@@ -31,20 +31,20 @@ const DATA: &str = "data";
 /// Their ids have no `#`, so no key of a producer leads to one. They depend on the data, so the
 /// parts of another payload are never overwritten.
 pub(super) fn split_payload(id: &str, item: &mut Item) -> Vec<Item> {
-    let Some(data) = item.get(PAYLOAD).and_then(data_of) else {
+    let Some(data) = item.get(PAYLOAD).and_then(raw_bytes) else {
         return Vec::new();
     };
     if data.len() <= PART_BYTES {
         return Vec::new();
     }
-    let name = sha256_hex(&[id, &sha256_of(data)]);
+    let name = sha256_hex(&[id, &sha256(data)]);
     let (mut ids, mut parts) = (Vec::new(), Vec::new());
     for (number, data) in pieces(data).enumerate() {
         let own_id = AttributeValue::S(format!("part:{name}:{number}"));
         parts.push(Item::from([
             ("id".to_owned(), own_id.clone()),
             (PART_OF.to_owned(), AttributeValue::S(id.to_owned())),
-            (DATA.to_owned(), payload_of(data)),
+            (DATA.to_owned(), encode_payload(data)),
         ]));
         ids.push(own_id);
     }
@@ -64,7 +64,7 @@ fn pieces(data: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-fn data_of(value: &AttributeValue) -> Option<&[u8]> {
+fn raw_bytes(value: &AttributeValue) -> Option<&[u8]> {
     match value {
         AttributeValue::S(text) => Some(text.as_bytes()),
         AttributeValue::B(bytes) => Some(bytes.as_ref()),
@@ -122,7 +122,7 @@ pub async fn join_parked(
             )
             .with_source(read_error(error))
         })?;
-        let Some(part) = found.item().and_then(|part| data_of(part.get(DATA)?)) else {
+        let Some(part) = found.item().and_then(|part| raw_bytes(part.get(DATA)?)) else {
             return Err(unreadable(
                 "the table lacks an item that `payload_parts` lists, so the payload is incomplete. \
                  Check the table's name. If that item was deleted, read the record from its stream",
@@ -130,6 +130,6 @@ pub async fn join_parked(
         };
         data.extend_from_slice(part);
     }
-    item.insert(PAYLOAD.to_owned(), payload_of(&data));
+    item.insert(PAYLOAD.to_owned(), encode_payload(&data));
     Ok(item)
 }

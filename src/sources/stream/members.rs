@@ -9,7 +9,7 @@ pub(super) struct Members<'a>(Vec<Member<'a>>);
 
 impl<'a> Members<'a> {
     /// Reads an object; `None` if it is another value.
-    pub(super) fn of(object: Raw<'a>) -> Option<Self> {
+    pub(super) fn parse(object: Raw<'a>) -> Option<Self> {
         Some(Self(object.members()?.collect()))
     }
 
@@ -34,7 +34,7 @@ impl<'a> Members<'a> {
     }
 
     pub(super) fn object(&self, name: &str) -> Result<Option<Self>, Error> {
-        convert(self.get(name)?, Self::of, name, "an object")
+        convert(self.get(name)?, Self::parse, name, "an object")
     }
 
     /// Returns a number as it was written.

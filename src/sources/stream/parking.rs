@@ -21,8 +21,8 @@ use std::time::SystemTime;
 use aws_sdk_dynamodb::types::AttributeValue;
 use tracing::Span;
 
-use super::large_payload::{LARGEST_PAYLOAD_BYTES, split_payload};
-use super::payload::{HEADERS, PAYLOAD, text_of};
+use super::large_payload::{MAX_PAYLOAD_BYTES, split_payload};
+use super::payload::{HEADERS, PAYLOAD, payload_text};
 use crate::engine::{self, AttemptReport, Protection, Success, Surroundings};
 use crate::error::{Error, ErrorKind, Progress};
 use crate::idempotency::{Hints, KeyOrUnprotected, ParkedMark, Shared};
@@ -30,7 +30,7 @@ use crate::json;
 use crate::message::steps::StepContext;
 use crate::message::{Attempt, Origin, SourceKind};
 use crate::protocol::fingerprint::{Fingerprint, Fingerprints};
-use crate::protocol::hash::sha256_of;
+use crate::protocol::hash::sha256;
 use crate::protocol::machine::Mode;
 use crate::protocol::record_id::{REDRIVE, RecordKey};
 use crate::protocol::verdict::Verdict;
@@ -44,10 +44,10 @@ use crate::transaction::write::Write;
 
 /// The size limit for each other attribute of a parked item, such as the record's key or its
 /// headers.
-const LARGEST_KEY_BYTES: usize = 16 * 1024;
+const MAX_KEY_BYTES: usize = 16 * 1024;
 
 /// The maximum length of a parked item's `reason`, in characters.
-const LONGEST_REASON: usize = 2_000;
+const MAX_REASON_CHARS: usize = 2_000;
 
 const UNKNOWN_KEY: &str = "its key or fingerprint is unknown, so run it within the retention; after that, first make sure \
                            that no other sending of it took effect";
@@ -191,7 +191,10 @@ impl ParkingContext {
     }
 
     fn text(&self, name: &str) -> Cow<'_, str> {
-        self.content().get(name).map(text_of).unwrap_or_default()
+        self.content()
+            .get(name)
+            .map(payload_text)
+            .unwrap_or_default()
     }
 
     /// Returns a hash of the payload and headers, which tells a corrected record from one that was
@@ -201,8 +204,8 @@ impl ParkingContext {
         let content = [self.text(PAYLOAD), self.text(HEADERS)].concat();
         match self.source {
             // The attributes of an item have no order.
-            SourceKind::DynamoDbStream => sha256_of(json::canonical(&content).unwrap_or(content)),
-            _ => sha256_of(content),
+            SourceKind::DynamoDbStream => sha256(json::canonical(&content).unwrap_or(content)),
+            _ => sha256(content),
         }
     }
 
@@ -223,11 +226,11 @@ impl ParkingContext {
         }
         for (name, value) in self.content() {
             let most = if name == PAYLOAD {
-                LARGEST_PAYLOAD_BYTES
+                MAX_PAYLOAD_BYTES
             } else {
-                LARGEST_KEY_BYTES
+                MAX_KEY_BYTES
             };
-            if bytes_of(value) <= most {
+            if stored_bytes(value) <= most {
                 item.insert(name.clone(), value.clone());
             } else {
                 let what = format!(
@@ -236,14 +239,14 @@ impl ParkingContext {
                 error = Error::new(error.kind(), what).with_source(error);
             }
         }
-        let is_too_long = redriven.is_some_and(|key| key.len() > LARGEST_KEY_BYTES);
+        let is_too_long = redriven.is_some_and(|key| key.len() > MAX_KEY_BYTES);
         if is_too_long {
             error = error.with_note(&format!(
                 "`redrive_key` is too large to be parked: it is the record's key and {REDRIVE}"
             ));
         }
         let redriven = redriven.filter(|_| !is_too_long);
-        let reason: String = error.to_string().chars().take(LONGEST_REASON).collect();
+        let reason: String = error.to_string().chars().take(MAX_REASON_CHARS).collect();
         item.extend([text("reason", reason)]);
         item.extend(redriven.map(|key| text("redrive_key", [key, REDRIVE].concat())));
         *locked(&self.error) = Some(error);
@@ -382,7 +385,7 @@ async fn attempt_again(
 ) -> AttemptReport {
     let (shared, deadlines) = (circumstances.shared, circumstances.deadlines);
     let protection = match identity {
-        Some(identity) => protection_of(identity, shared),
+        Some(identity) => protect_identity(identity, shared),
         None => circumstances.protection.clone(),
     };
     let (engine, alone) = (&shared.engine, Surroundings::default());
@@ -392,7 +395,7 @@ async fn attempt_again(
         .await
 }
 
-fn protection_of(identity: RecordKey, shared: &Shared) -> Protection {
+fn protect_identity(identity: RecordKey, shared: &Shared) -> Protection {
     let subject = KeyOrUnprotected::Key {
         namespace: MESSAGES,
         key: identity,
@@ -412,12 +415,12 @@ fn text(name: &str, text: impl Into<String>) -> (String, AttributeValue) {
     (name.to_owned(), AttributeValue::S(text.into()))
 }
 
-fn bytes_of(value: &AttributeValue) -> usize {
+fn stored_bytes(value: &AttributeValue) -> usize {
     match value {
         AttributeValue::S(text) => text.len(),
         AttributeValue::B(bytes) => bytes.as_ref().len(),
         // DynamoDB adds up to 4 bytes for each element.
-        AttributeValue::L(values) => values.iter().map(|value| 4 + bytes_of(value)).sum(),
+        AttributeValue::L(values) => values.iter().map(|value| 4 + stored_bytes(value)).sum(),
         _ => 0,
     }
 }

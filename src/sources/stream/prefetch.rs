@@ -132,7 +132,7 @@ impl<B: Send + 'static, S: Source> Prefetcher<'_, B, S> {
             for other in std::mem::take(&mut record.other_ids) {
                 match prefetched.seen.get(&other.id) {
                     Some(Some(done)) if !done.contradicts(other.content.as_ref()) => {
-                        record.end_early(Ok(Success::duplicate_of(done.clone())));
+                        record.end_early(Ok(Success::from_completed(done.clone())));
                     }
                     Some(_) => {}
                     None => record.other_ids.push(other),

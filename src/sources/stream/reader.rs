@@ -76,14 +76,14 @@ impl<S> Copy for Reader<S> {}
 /// The [maximum number of digits][api] in a sequence number.
 ///
 /// [api]: https://docs.aws.amazon.com/kinesis/latest/APIReference/API_PutRecord.html
-const MOST_DIGITS: usize = 129;
+const MAX_DIGITS: usize = 129;
 
 /// Reads a sequence number. It stays text, because it has more digits than any number type.
 pub(super) fn sequence_number(of: &Members<'_>, name: &str, fault: &mut Fault) -> Option<String> {
     let number = fault.keep(of.text(name))?;
-    let is_number = number.len() <= MOST_DIGITS && number.bytes().all(|byte| byte.is_ascii_digit());
+    let is_number = number.len() <= MAX_DIGITS && number.bytes().all(|byte| byte.is_ascii_digit());
     if number.is_empty() || !is_number {
-        let what = format!("`{name}` is not a number of at most {MOST_DIGITS} digits");
+        let what = format!("`{name}` is not a number of at most {MAX_DIGITS} digits");
         fault.keep::<()>(Err(unreadable(what)));
         return None;
     }

@@ -428,7 +428,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             }
         }
         let place = |record: &StreamRecord<S>| (record.place.clone(), record.parts.unwrap_or(1));
-        let places = Places::of(records.iter().map(place));
+        let places = Places::new(records.iter().map(place));
         let deadlines = self.processor.deadlines(context, places.messages);
         let (groups, driver) = self.processor.groups(deadlines, self.linger);
         let invocation = Invocation::new(context, deadlines, Some(groups));

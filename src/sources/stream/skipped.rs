@@ -11,7 +11,7 @@ use super::payload::PAYLOAD;
 use super::reader::Reader;
 use crate::json;
 use crate::message::{Source, SourceKind};
-use crate::protocol::hash::sha256_of;
+use crate::protocol::hash::sha256;
 use crate::sources::batch::SkippedContent;
 
 impl<S: Source> Reader<S> {
@@ -34,7 +34,7 @@ impl<S: Source> Reader<S> {
         }
         let json = Value::from_iter(content).to_string();
         SkippedContent {
-            hash: sha256_of(&json),
+            hash: sha256(&json),
             json,
         }
     }

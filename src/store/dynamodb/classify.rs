@@ -25,7 +25,7 @@ use crate::error::{Chain, without_request};
 use crate::protocol::answer::{CommitAnswer, Failure, RecordView, StoreError};
 use crate::protocol::request::CommitRequest;
 use crate::runtime::threads::BLOCKED;
-use crate::transaction::write::{Write, name_of};
+use crate::transaction::write::{Write, describe_write};
 
 /// What an error has to know about the request that has failed.
 pub(super) struct RequestContext<'a> {
@@ -212,7 +212,7 @@ fn unsent(error: &(dyn StdError + 'static)) -> Option<Failure> {
         let is_refused = error
             .downcast_ref::<io::Error>()
             .is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused);
-        if is_refused || error.is::<ResolveDnsError>() || is_of_connecting(error) {
+        if is_refused || error.is::<ResolveDnsError>() || is_connect_error(error) {
             return Some(Failure::NotSent);
         }
         next = error.source();
@@ -223,7 +223,7 @@ fn unsent(error: &(dyn StdError + 'static)) -> Option<Failure> {
 /// Returns whether the SDK's default HTTP client failed to connect, for example in the DNS lookup
 /// or the TLS handshake. This crate depends on no HTTP library, so it can recognize these errors
 /// only by their text. After an unknown text, the request may have been sent.
-fn is_of_connecting(error: &dyn StdError) -> bool {
+fn is_connect_error(error: &dyn StdError) -> bool {
     let text = error.to_string();
     matches!(text.as_str(), "client error (Connect)" | "dns error")
         || text.starts_with(CONNECT_TIMEOUT)
@@ -295,7 +295,7 @@ pub(super) fn canceled(
         };
         (failed.iter()).any(|&at| writes.get(at).is_some_and(is_wanted) && !is_in_doubt(at))
     };
-    if is_reached(Write::is_guard_of_message) {
+    if is_reached(Write::guards_whole_message) {
         let doubts = Vec::new();
         return Some(CommitAnswer::ConditionFailed { failed, doubts });
     }
@@ -356,7 +356,7 @@ fn contended(
     layout: &Layout,
 ) -> StoreError {
     let item = match write {
-        Some(at) => format!("the item of {}", name_of(at, writes)),
+        Some(at) => format!("the item of {}", describe_write(at, writes)),
         None => format!("the record in the table {:?}", layout.table),
     };
     let cause = match failure {

@@ -129,7 +129,7 @@ fn native(json: &str) -> Option<AttributeValue> {
     if json.len() > MAX_NATIVE_BYTES {
         return None;
     }
-    let value = convert::of_json(Node::read(json).ok()?)?;
+    let value = convert::from_json(Node::read(json).ok()?)?;
     if let AttributeValue::S(text) = &value {
         // An older version of this crate does not know `IS_STRING`. It still reads the string
         // `4711` correctly, by the result type that the caller asks for. But it would take a string

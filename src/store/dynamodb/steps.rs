@@ -204,7 +204,7 @@ fn same_payload(
     claim: &ClaimRequest,
     own: &Fingerprint,
 ) -> (String, Vec<(&'static str, AttributeValue)>) {
-    let default = claim.of_whole_payload.as_ref().unwrap_or(own);
+    let default = claim.whole_payload_fingerprint.as_ref().unwrap_or(own);
     let mut values = vec![
         (":fingerprint", text(own.as_str())),
         (":default", text(default.as_str())),

@@ -11,7 +11,7 @@ use aws_sdk_dynamodb::types::error::{
 /// code and the ARN of a table or an index, so it shows no value of an item.
 pub(super) fn describe(error: &dyn StdError) -> String {
     // Each operation has its own enum of errors, whose source is the exception.
-    let reasons = error.source().map_or(&[][..], reasons_of);
+    let reasons = error.source().map_or(&[][..], throttling_reasons);
     let texts = reasons.iter().map(|throttled| {
         let reason = throttled.reason().unwrap_or("throttled");
         match throttled.resource() {
@@ -22,7 +22,7 @@ pub(super) fn describe(error: &dyn StdError) -> String {
     texts.collect()
 }
 
-fn reasons_of<'e>(exception: &'e (dyn StdError + 'static)) -> &'e [ThrottlingReason] {
+fn throttling_reasons<'e>(exception: &'e (dyn StdError + 'static)) -> &'e [ThrottlingReason] {
     if let Some(exception) = exception.downcast_ref::<ThrottlingException>() {
         exception.throttling_reasons()
     } else if let Some(exception) =

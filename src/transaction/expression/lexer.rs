@@ -16,7 +16,7 @@ pub enum Keyword {
 }
 
 impl Keyword {
-    fn of(word: &str) -> Option<Self> {
+    fn parse(word: &str) -> Option<Self> {
         [Self::And, Self::Or, Self::Not, Self::Between, Self::In]
             .into_iter()
             .find(|keyword| word.eq_ignore_ascii_case(keyword.as_str()))
@@ -156,7 +156,7 @@ impl<'a> Lexer<'a> {
         if self.follows_dot {
             TokenKind::Name
         } else if self.language == Language::Condition
-            && let Some(keyword) = Keyword::of(word)
+            && let Some(keyword) = Keyword::parse(word)
         {
             TokenKind::Keyword(keyword)
         } else if after.trim_ascii_start().starts_with('(') {

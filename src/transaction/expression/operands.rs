@@ -14,7 +14,7 @@ use crate::transaction::item::Item;
 use crate::transaction::versions::compare;
 
 /// The most operands in the list after `IN`.
-const MOST_IN_A_LIST: usize = 100;
+const MAX_LIST_OPERANDS: usize = 100;
 
 const TYPE_NAMES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L", "M"];
 
@@ -122,7 +122,7 @@ fn check_predicate<'a>(
                 _ => Ok(()),
             }
         }
-        Predicate::In(_, list) if list.len() > MOST_IN_A_LIST => Err(OperandError::ListTooLong),
+        Predicate::In(_, list) if list.len() > MAX_LIST_OPERANDS => Err(OperandError::ListTooLong),
         Predicate::BeginsWith(whole, prefix) => {
             Wanted::Prefix.check_all("begins_with", [whole, prefix], values)
         }
@@ -209,7 +209,7 @@ impl Wanted {
     }
 
     /// Describes the wanted values, with advice for someone who has given `value` instead.
-    fn instead_of(self, value: &AttributeValue) -> &'static str {
+    fn describe_mismatch(self, value: &AttributeValue) -> &'static str {
         use AttributeValue::{M, Null, S};
         match (self, value) {
             (Self::Ordered, Null(_)) => "a number, a string or bytes, and `None` is NULL",
@@ -249,7 +249,7 @@ impl fmt::Display for OperandError<'_> {
             } => write!(
                 f,
                 "the value {placeholder:?} has the wrong type: `{operator}` takes {}",
-                wanted.instead_of(value)
+                wanted.describe_mismatch(value)
             ),
             Self::DecimalInString {
                 placeholder,
@@ -264,7 +264,7 @@ impl fmt::Display for OperandError<'_> {
             Self::WrongBounds => {
                 f.write_str("`BETWEEN` takes two bounds of one type, the lower one first")
             }
-            Self::ListTooLong => write!(f, "`IN` takes at most {MOST_IN_A_LIST} values"),
+            Self::ListTooLong => write!(f, "`IN` takes at most {MAX_LIST_OPERANDS} values"),
             Self::NestedListAppend => f.write_str(
                 "DynamoDB refuses `list_append` inside another function or a sum; join your new \
                  elements into one value, and append that",

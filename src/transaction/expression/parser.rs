@@ -40,7 +40,7 @@ pub fn parse_condition(text: &str) -> Parsed<'_, ConditionExpression<'_>> {
     parser.finish(SyntaxError::TextAfterEnd)?;
     Ok(ConditionExpression {
         is_parenthesized: matches!(whole, Part::Parenthesized(_)),
-        root: parser.condition_of(whole)?,
+        root: parser.expect_condition(whole)?,
     })
 }
 
@@ -49,7 +49,7 @@ pub fn parse_update(text: &str) -> Parsed<'_, Vec<Action<'_>>> {
     let mut parser = Parser::new(text, Language::Update)?;
     let mut actions = Vec::new();
     while parser.next.kind != TokenKind::End {
-        let clause = Clause::of(parser.advance().text).ok_or(SyntaxError::NoClause)?;
+        let clause = Clause::parse(parser.advance().text).ok_or(SyntaxError::NoClause)?;
         parser.actions(clause, &mut actions)?;
     }
     Ok(actions)
@@ -139,10 +139,10 @@ impl<'a> Parser<'a> {
         if self.next.kind != TokenKind::Keyword(keyword) {
             return Ok(first);
         }
-        let mut parts = vec![self.condition_of(first)?];
+        let mut parts = vec![self.expect_condition(first)?];
         while self.accept(TokenKind::Keyword(keyword)) {
             let part = read_part(self)?;
-            parts.push(self.condition_of(part)?);
+            parts.push(self.expect_condition(part)?);
         }
         Ok(Part::Condition(join(parts)))
     }
@@ -175,7 +175,7 @@ impl<'a> Parser<'a> {
             return Ok(part);
         }
         let not = |condition| Condition::Not(Box::new(condition));
-        let once = not(self.condition_of(part)?);
+        let once = not(self.expect_condition(part)?);
         Ok(Part::Condition(if count % 2 == 1 {
             once
         } else {
@@ -212,7 +212,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn condition_of(&self, part: Part<'a>) -> Parsed<'a, Condition<'a>> {
+    fn expect_condition(&self, part: Part<'a>) -> Parsed<'a, Condition<'a>> {
         match part {
             Part::Condition(condition) | Part::Parenthesized(condition) => Ok(condition),
             Part::Operand(_) => Err(self.error_after_operand(SyntaxError::ComparesNothing)),
@@ -298,7 +298,7 @@ impl<'a> Parser<'a> {
 
     fn call(&mut self) -> Parsed<'a, Part<'a>> {
         let name = self.advance().text;
-        let mut known = Function::all_of(self.language).iter();
+        let mut known = Function::available_in(self.language).iter();
         let Some(function) = known.find(|function| function.as_str() == name) else {
             return Err(SyntaxError::UnknownFunction(name, self.language));
         };

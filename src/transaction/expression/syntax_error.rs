@@ -105,14 +105,14 @@ impl fmt::Display for SyntaxError<'_> {
                  of an operator, write a placeholder such as `#in`, and add `.name(\"#in\", \"in\")`"
             ),
             Self::NoOperatorBefore(word) => {
-                let advice = match Clause::of(word) {
+                let advice = match Clause::parse(word) {
                     Some(_) => "give each clause to its own method, such as `.remove(…)`",
                     None => AS_A_NAME,
                 };
                 write!(f, "has no operator or comma before {word:?}; {advice}")
             }
             Self::UnknownFunction(name, language) => {
-                let known = Function::all_of(language).iter();
+                let known = Function::available_in(language).iter();
                 let known: Vec<_> = known.map(|function| function.as_str()).collect();
                 write!(
                     f,

@@ -266,7 +266,7 @@ pub enum Function {
 
 impl Function {
     /// Returns the functions that DynamoDB allows in this kind of expression.
-    pub fn all_of(language: Language) -> &'static [Self] {
+    pub fn available_in(language: Language) -> &'static [Self] {
         match language {
             Language::Condition => &[
                 Self::AttributeExists,
@@ -307,7 +307,7 @@ impl Clause {
     pub const ALL: [Self; 4] = [Self::Set, Self::Remove, Self::Add, Self::Delete];
 
     /// Returns the clause that begins with this word, in upper or lower case.
-    pub(super) fn of(word: &str) -> Option<Self> {
+    pub(super) fn parse(word: &str) -> Option<Self> {
         let mut all = Self::ALL.into_iter();
         all.find(|clause| word.eq_ignore_ascii_case(clause.keyword()))
     }

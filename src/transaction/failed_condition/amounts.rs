@@ -55,7 +55,7 @@ impl Compared<'_> {
     }
 
     /// Returns why DynamoDB can't order the two values as they are meant, if both exist.
-    pub(super) fn doubt_of_order(&self) -> Option<Doubt> {
+    pub(super) fn order_doubt(&self) -> Option<Doubt> {
         let stored = self.stored?;
         if discriminant(stored) != discriminant(self.ours) {
             return Some(Doubt::OtherType);
@@ -67,7 +67,7 @@ impl Compared<'_> {
 impl<'a> FalseCondition<'a> {
     /// Returns a doubt if a comparison of two numbers has failed only because one or both are held
     /// as strings.
-    pub(super) fn doubt_of_amounts(&self) -> Option<Doubt> {
+    pub(super) fn amount_doubt(&self) -> Option<Doubt> {
         let mut mistakes = self.compared().filter(Compared::fails_as_text);
         mistakes
             .any(|one| self.may_be_to_blame(&one))
@@ -76,11 +76,11 @@ impl<'a> FalseCondition<'a> {
 
     /// Returns a doubt if `<`, `>` or `BETWEEN` has met two values that it can't order as they are
     /// meant, such as a number and a timestamp.
-    pub(super) fn doubt_of_order(&self) -> Option<Doubt> {
+    pub(super) fn order_doubt(&self) -> Option<Doubt> {
         let orderings = self.compared().filter(|one| one.comparator.is_ordering());
         orderings
             .filter(|one| self.may_be_to_blame(one))
-            .find_map(|one| one.doubt_of_order())
+            .find_map(|one| one.order_doubt())
     }
 
     fn may_be_to_blame(&self, mistake: &Compared<'_>) -> bool {

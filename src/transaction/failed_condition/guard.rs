@@ -45,7 +45,7 @@ enum Written<'a> {
 
 impl<'f, 'a> Guard<'f, 'a> {
     /// Finds the versions of a guard. Returns `None` if it has none.
-    pub(super) fn of(failed: &'f FalseCondition<'a>) -> Option<Self> {
+    pub(super) fn analyze(failed: &'f FalseCondition<'a>) -> Option<Self> {
         let stored = failed
             .compared()
             .filter_map(|one| failed.stored_version(one));
@@ -109,13 +109,13 @@ impl<'f, 'a> Guard<'f, 'a> {
 
     /// Returns what a comparison proves, which is nothing unless it is one of a version.
     fn judge(&self, compared: &Compared<'a>) -> Option<bool> {
-        let (version, stored) = (self.version_of(compared)?, compared.stored?);
+        let (version, stored) = (self.find_version(compared)?, compared.stored?);
         if version.is_expected() {
             return version.is_reached().then_some(false);
         }
         let order = compare(stored, compared.ours)?;
         if compared.comparator.is_ordering() {
-            let is_ordered = compared.doubt_of_order().is_none();
+            let is_ordered = compared.order_doubt().is_none();
             return is_ordered.then_some(compared.comparator.holds(order));
         }
         // Two spellings of one time are not equal for DynamoDB.
@@ -123,7 +123,7 @@ impl<'f, 'a> Guard<'f, 'a> {
         is_right.then_some(compared.comparator.holds(order))
     }
 
-    fn version_of(&self, compared: &Compared<'a>) -> Option<&Version<'a>> {
+    fn find_version(&self, compared: &Compared<'a>) -> Option<&Version<'a>> {
         self.versions.iter().find(|version| {
             let own = &version.compared;
             let is_same_test = is_equal(own.ours, compared.ours)
@@ -136,7 +136,7 @@ impl<'f, 'a> Guard<'f, 'a> {
     fn cause(&self) -> Doubt {
         let is_present = |path: &Path<'a>| Some(self.failed.stored_at(path).is_some());
         let as_dynamodb = |compared: &Compared<'a>| {
-            self.version_of(compared)?;
+            self.find_version(compared)?;
             let order = compared
                 .stored
                 .and_then(|stored| compare(stored, compared.ours));
@@ -190,7 +190,7 @@ impl Version<'_> {
         };
         let is_early =
             self.is_expected() && !self.is_reached() && !is_equal(stored, self.compared.ours);
-        let doubt = self.compared.doubt_of_order();
+        let doubt = self.compared.order_doubt();
         doubt.or(is_early.then_some(Doubt::Early))
     }
 }

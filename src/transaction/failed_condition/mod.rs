@@ -41,17 +41,15 @@ impl Write {
             stored: stored.filter(|item| !item.is_empty()),
         };
         if !self.is_version_guard() {
-            return failed.doubt_of_amounts();
+            return failed.amount_doubt();
         }
         if self.kind() == Kind::Delete && failed.stored.is_none() {
             return None;
         }
-        match Guard::of(&failed) {
+        match Guard::analyze(&failed) {
             Some(guard) => guard.doubt(),
             // A guard without a version, such as `expires > :now`, is the user's explicit choice.
-            None => failed
-                .doubt_of_amounts()
-                .or_else(|| failed.doubt_of_order()),
+            None => failed.amount_doubt().or_else(|| failed.order_doubt()),
         }
     }
 }

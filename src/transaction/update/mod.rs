@@ -290,7 +290,7 @@ impl Update {
     /// Checks the expressions and writes them, and collects their placeholders in `names`. Returns
     /// the text of the first mistake, if there is one.
     fn expressions(&self, names: &mut Placeholders) -> (Written, Option<String>) {
-        let parsed = match Parsed::of(self) {
+        let parsed = match Parsed::parse(self) {
             Ok(parsed) => parsed,
             Err(mistake) => return (Written::default(), Some(mistake.to_string())),
         };

@@ -27,7 +27,7 @@ pub(super) struct Parsed<'a> {
 
 impl<'a> Parsed<'a> {
     /// Parses the update's expressions, and checks everything that does not depend on its values.
-    pub(super) fn of(update: &'a Update) -> Result<Self, Mistake<'a>> {
+    pub(super) fn parse(update: &'a Update) -> Result<Self, Mistake<'a>> {
         let mut actions = Vec::new();
         for (clause, texts) in &update.clauses {
             for text in texts {
@@ -120,7 +120,7 @@ fn rewrite(text: &str, language: Language, names: &mut Placeholders, written: &m
         written.extend((end..token.start).map(|_| ' '));
         end = token.end();
         match token.kind {
-            TokenKind::Name => written.push_str(&names.of_name(token.text)),
+            TokenKind::Name => written.push_str(&names.name_placeholder(token.text)),
             TokenKind::Keyword(keyword) => written.push_str(keyword.as_str()),
             // The embedded DynamoDB refuses a space after `[`.
             TokenKind::Index => written.extend(token.text.split_ascii_whitespace()),
@@ -143,7 +143,7 @@ mod tests {
 
     /// Returns the update expression and its placeholders.
     fn written(update: Update) -> Result<(String, Placeholders), String> {
-        let parsed = Parsed::of(&update).map_err(|mistake| mistake.to_string())?;
+        let parsed = Parsed::parse(&update).map_err(|mistake| mistake.to_string())?;
         let mut names = Placeholders::new(&update.names);
         Ok((parsed.update_expression(&mut names), names))
     }
@@ -152,10 +152,10 @@ mod tests {
         written(Update::of("t").set(text)).map(|(expression, _)| expression)
     }
 
-    fn condition_of(conditions: &[&str]) -> Result<String, String> {
+    fn join_conditions(conditions: &[&str]) -> Result<String, String> {
         let update = Update::of("t").remove("z");
         let update = conditions.iter().copied().fold(update, Update::when);
-        let parsed = Parsed::of(&update).map_err(|mistake| mistake.to_string())?;
+        let parsed = Parsed::parse(&update).map_err(|mistake| mistake.to_string())?;
         let mut names = Placeholders::new(&update.names);
         Ok(parsed.condition_expression(&mut names).unwrap())
     }
@@ -175,7 +175,7 @@ mod tests {
         assert_eq!(made.into_names()["#id"], "the-id");
         assert_eq!(set("a[ 1 ] = :a").unwrap(), "SET #a[1] = :a");
         assert_eq!(
-            condition_of(&[
+            join_conditions(&[
                 "not contains(tags, :a) and size (data) between :a AND :b or n IN (:a)"
             ]),
             Ok(
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn conditions_are_joined_with_parentheses_where_they_are_needed_only() {
-        let joined = |conditions: &[&str]| condition_of(conditions).unwrap();
+        let joined = |conditions: &[&str]| join_conditions(conditions).unwrap();
         assert_eq!(joined(&["a = :a OR b = :b"]), "#a = :a OR #b = :b");
         assert_eq!(
             joined(&["a = :a OR b = :b", "c = :c"]),
@@ -220,7 +220,7 @@ mod tests {
             "a BETWEEN :a AND b AND a IN (:a, b.c, size(c))",
             "(attribute_exists(a.b)) AND contains(:a, a) AND attribute_type(a, :a)",
         ] {
-            condition_of(&[condition]).unwrap();
+            join_conditions(&[condition]).unwrap();
         }
     }
 
@@ -262,7 +262,7 @@ mod tests {
             ("a IN (:a, a)", "on both sides"),
             ("contains(a, a)", "on both sides"),
         ] {
-            let error = condition_of(&[condition]).unwrap_err();
+            let error = join_conditions(&[condition]).unwrap_err();
             assert!(error.contains(expected), "{condition}: {error}");
         }
         assert!(set("a = size(b)").unwrap_err().contains("not a function"));

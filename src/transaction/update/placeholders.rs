@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// The most characters of an attribute name that are copied into its placeholder. DynamoDB limits a
 /// placeholder to 255 bytes, and a name may be longer.
-const MOST_COPIED: usize = 200;
+const MAX_COPIED: usize = 200;
 
 /// The placeholders of one update: those that the user has defined, and those that were generated
 /// for attribute names.
@@ -62,7 +62,7 @@ impl Placeholders {
 
     /// Returns the placeholder for an attribute name, and generates it on first use. It resembles
     /// the name, so that an error of DynamoDB that quotes it is easy to understand.
-    pub(super) fn of_name(&mut self, name: &str) -> String {
+    pub(super) fn name_placeholder(&mut self, name: &str) -> String {
         if let Some(placeholder) = self.made.get(name) {
             return placeholder.clone();
         }
@@ -70,7 +70,7 @@ impl Placeholders {
         let plain: String = name
             .chars()
             .filter(|c| is_plain(*c))
-            .take(MOST_COPIED)
+            .take(MAX_COPIED)
             .collect();
         let mut placeholder = format!("#{plain}");
         // A name without any ASCII letter, digit or `_` gets a number. Otherwise many such names

@@ -85,7 +85,7 @@ impl Sent {
             .any(|pair| pair.starts_with("max=") && pair != "max=1");
         let request = match records {
             _ if target.starts_with("AmazonSQS.") => Request::to_sqs(&operation, &body),
-            Some(records) => match Request::of(&operation, &body, records) {
+            Some(records) => match Request::classify(&operation, &body, records) {
                 // The handler may keep its own items in the idempotency table. Its requests differ
                 // from the library's in that the SDK may retry them.
                 part if may_retry && part != Request::Outbox => Request::Other,
@@ -292,7 +292,7 @@ impl Request {
 
     /// Returns the kind of a request. `records` names the idempotency table.
     #[doc(hidden)]
-    pub fn of(operation: &str, body: &Value, records: &str) -> Self {
+    pub fn classify(operation: &str, body: &Value, records: &str) -> Self {
         let targets_records = |part: &Value| part["TableName"] == records;
         if operation == "TransactWriteItems" {
             return if actions(body).any(targets_records) {

@@ -51,7 +51,7 @@ impl Request {
         let queue = body["QueueUrl"].as_str().unwrap_or_default();
         // Only the name of a step, which is written before its call, needs the claim.
         let is_name = body["ExpressionAttributeValues"][":token"].is_object();
-        let part = match kit::Request::of(operation, &body, IDEMPOTENCY) {
+        let part = match kit::Request::classify(operation, &body, IDEMPOTENCY) {
             kit::Request::Claim => Some(Part::Claim),
             kit::Request::Step if is_name => None,
             kit::Request::Step => Some(Part::Recording),

@@ -104,7 +104,7 @@ async fn both_stores_continue_results_under_the_same_fingerprints() {
                 );
                 let mut claim = ClaimRequest::new(&id, token, lease, 9, Moment { seconds, millis });
                 claim.fingerprint = own.map(Fingerprint::new);
-                claim.of_whole_payload = default.map(Fingerprint::new);
+                claim.whole_payload_fingerprint = default.map(Fingerprint::new);
                 claim.steps = ClaimedSteps::Continue;
                 claim
             };

@@ -115,7 +115,7 @@ pub struct Stream {
     pub view: Option<Read<String>>,
     /// Whether this is the stream of the function's own idempotency table. Also `None` if the
     /// function keeps no records.
-    pub is_of_records: Option<Read<bool>>,
+    pub reads_own_table: Option<Read<bool>>,
 }
 
 impl Stream {

@@ -153,7 +153,7 @@ fn age_for_a_crash(mapping: &Mapping, function: &Function) -> Verdict {
 
 pub(super) fn feedback_loop(mapping: &Mapping, _: &Function) -> Verdict {
     let Source::Stream(Stream {
-        is_of_records: Some(reads_own_table),
+        reads_own_table: Some(reads_own_table),
         ..
     }) = &mapping.source
     else {

@@ -365,7 +365,7 @@ fn stream(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<'_>) -> S
         Err(_) if TABLE.name_in(&text) == TABLE.name_in(&scene.spell(&records)) => Ok(true),
         Err(why) => Err(why),
     };
-    let is_of_records = tables::records(scene, function).map(|named| named.and_then(is_source));
+    let reads_own_table = tables::records(scene, function).map(|named| named.and_then(is_source));
     let retention = |stream: Resource<'_>| {
         let hours = scene.number(stream.properties, &["RetentionPeriodHours"])?;
         Ok(hours.map_or(Stream::DEFAULT_RETENTION, |hours| hours * 60 * 60))
@@ -386,7 +386,7 @@ fn stream(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<'_>) -> S
         } else {
             found.and_then(retention)
         }),
-        is_of_records,
+        reads_own_table,
     }
 }
 

@@ -155,7 +155,7 @@ fn request(exchange: &Exchange, arrival: &Arrival) -> Result<Request, TestError>
     Ok(Request {
         who: exchange.invocation.ok_or("a request has no sender")?,
         // A marker is a write of the handler, but has the part of a record.
-        role: match wire::Request::of(&sent.operation, &sent.body, IDEMPOTENCY) {
+        role: match wire::Request::classify(&sent.operation, &sent.body, IDEMPOTENCY) {
             wire::Request::Claim | wire::Request::Read => Role::Check,
             wire::Request::Other => Role::Charge,
             wire::Request::Step if sent.body["ExpressionAttributeNames"]["#name"] != "charge" => {

@@ -23,10 +23,10 @@ use crate::runtime::panic::text_contained;
 use crate::sending::entries::{binary_attribute, trace_header};
 use crate::sending::regions::Clients;
 use crate::sources::sqs::requests::{self, text_attribute};
-use crate::transaction::sqs_limits::{MOST_ATTRIBUTES, is_sqs_character};
+use crate::transaction::sqs_limits::{MAX_ATTRIBUTES, is_sqs_character};
 
 /// The maximum length of the attribute `FailureReason`, in characters.
-const LONGEST_REASON: usize = 1_000;
+const MAX_REASON_CHARS: usize = 1_000;
 
 /// How long a queue's `RedrivePolicy` is cached.
 const POLICY_CACHE_TIME: Duration = Duration::from_secs(5 * 60);
@@ -94,7 +94,8 @@ impl DeadLetterQueues {
                 reasons.push(LOSES_KEY.to_owned());
                 continue;
             }
-            if identity.may_affect_keys && of_producer(&undone.delivery).count() >= MOST_ATTRIBUTES
+            if identity.may_affect_keys
+                && producer_attributes(&undone.delivery).count() >= MAX_ATTRIBUTES
             {
                 reasons.push(NO_ROOM.to_owned());
                 continue;
@@ -229,11 +230,11 @@ fn size(delivery: &Delivery) -> usize {
         name.len() + attribute.data_type().len() + text.or(bytes).unwrap_or_default()
     });
     // Leave room for the added reason and ids. A character takes up to 4 bytes.
-    delivery.body().len() + attributes.sum::<usize>() + 4 * LONGEST_REASON + 500
+    delivery.body().len() + attributes.sum::<usize>() + 4 * MAX_REASON_CHARS + 500
 }
 
 /// Returns the attributes that the producer has set.
-fn of_producer(delivery: &Delivery) -> impl Iterator<Item = (&String, &Attribute)> {
+fn producer_attributes(delivery: &Delivery) -> impl Iterator<Item = (&String, &Attribute)> {
     let attributes = delivery.fields.message_attributes.iter();
     attributes.filter(|(name, _)| !ADDED.contains(&name.as_str()))
 }
@@ -245,7 +246,7 @@ fn entry(number: usize, message: &Undone) -> Option<Entry> {
         delivery, result, ..
     } = message;
     let mut attributes = HashMap::new();
-    for (name, attribute) in of_producer(delivery) {
+    for (name, attribute) in producer_attributes(delivery) {
         attributes.insert(name.clone(), copy(attribute)?);
     }
     let reason = result.error.as_ref().map(text_contained);
@@ -259,7 +260,7 @@ fn entry(number: usize, message: &Undone) -> Option<Entry> {
     ];
     for (name, value) in ADDED.into_iter().zip(values) {
         // The producer's own attributes come first: the handler may need them again.
-        let has_room = attributes.len() < MOST_ATTRIBUTES;
+        let has_room = attributes.len() < MAX_ATTRIBUTES;
         if let Some(value) = value.filter(|value| !value.is_empty() && has_room) {
             attributes.insert(name.to_owned(), text_attribute("String", &sendable(value))?);
         }
@@ -290,10 +291,10 @@ fn copy(attribute: &Attribute) -> Option<MessageAttributeValue> {
 }
 
 /// Makes a text fit for a message attribute: removes the characters that SQS rejects, and cuts the
-/// text to `LONGEST_REASON` characters.
+/// text to `MAX_REASON_CHARS` characters.
 fn sendable(text: &str) -> String {
     text.chars()
         .filter(|character| is_sqs_character(*character))
-        .take(LONGEST_REASON)
+        .take(MAX_REASON_CHARS)
         .collect()
 }

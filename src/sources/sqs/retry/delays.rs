@@ -16,17 +16,17 @@ use crate::message::Delivery;
 use crate::report::Outcome;
 
 /// The time limit for moving messages to the dead-letter queue, and again for setting the delays.
-pub(super) const LONGEST_WAIT: Duration = Duration::from_secs(5);
+pub(super) const MAX_WAIT: Duration = Duration::from_secs(5);
 
 /// The longest time that SQS hides a message, [counted from its receive][limit].
 ///
 /// [limit]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-visibility-timeout.html
-const LONGEST_HIDDEN: Duration = Duration::from_secs(12 * 60 * 60);
+const MAX_HIDDEN_TIME: Duration = Duration::from_secs(12 * 60 * 60);
 
 /// The longest time that we expect from a receive to the start of the function: 5 minutes in which
 /// a batch fills, and another 5 for throttling. It is used to estimate how much of SQS's 12 hours
 /// has already passed.
-const LONGEST_INVOKE_DELAY: Duration = Duration::from_secs(10 * 60);
+const MAX_INVOKE_DELAY: Duration = Duration::from_secs(10 * 60);
 
 /// The settings of exponential backoff. The limit of the delay starts at `first`, and doubles with
 /// each receive up to `longest`.
@@ -74,7 +74,7 @@ pub(super) fn delays<'u>(
             None => own(),
         };
         if let Some(delay) = delay.filter(|_| !undone.is_moved) {
-            let expected = longest_delay(delivery, started - LONGEST_INVOKE_DELAY, now);
+            let expected = longest_delay(delivery, started - MAX_INVOKE_DELAY, now);
             let seconds = whole_seconds(delay.min(expected));
             // This limit is safe, because it counts from the first receive. But that may have been
             // days ago, which would leave no delay at all, so the fallback keeps at least half of
@@ -113,7 +113,7 @@ impl Backoff {
         doublings
             .fold(self.first, |limit, _| limit.saturating_mul(2))
             .min(self.longest)
-            .min(LONGEST_HIDDEN)
+            .min(MAX_HIDDEN_TIME)
             .mul_f64(jitter(delivery, receives))
     }
 }
@@ -135,14 +135,14 @@ fn longest_delay(delivery: &Delivery, not_before: SystemTime, now: SystemTime) -
     let known = known.into_iter().flatten().filter(|time| *time <= now);
     let earliest = known.fold(not_before, SystemTime::max);
     // SQS counts until the request arrives, and rejects even a fraction of a second too much.
-    let longest = LONGEST_HIDDEN.saturating_sub(left(now + LONGEST_WAIT, earliest));
+    let longest = MAX_HIDDEN_TIME.saturating_sub(left(now + MAX_WAIT, earliest));
     Duration::from_secs(longest.as_secs())
 }
 
 /// Rounds up to whole seconds, so that a message does not come back just before a lease ends.
 fn whole_seconds(delay: Duration) -> i32 {
     let seconds = delay.as_secs() + u64::from(delay.subsec_nanos() > 0);
-    let most = LONGEST_HIDDEN.as_secs();
+    let most = MAX_HIDDEN_TIME.as_secs();
     i32::try_from(seconds.min(most)).unwrap_or(i32::MAX)
 }
 

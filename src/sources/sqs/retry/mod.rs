@@ -20,7 +20,7 @@ use aws_sdk_sqs::Client;
 
 use self::dead_letter::DeadLetterQueues;
 pub(super) use self::dead_letter::IdentityUse;
-use self::delays::{Backoff, LONGEST_WAIT};
+use self::delays::{Backoff, MAX_WAIT};
 use self::undone::Undone;
 use super::event::SqsBatch;
 use crate::engine::{Deadlines, RetryBudget, left};
@@ -187,7 +187,7 @@ impl RetryControl<'_> {
     /// this phase may use.
     fn budget(&self, share: fn(Duration) -> Duration) -> RetryBudget<'_> {
         let now = self.clock.now();
-        let time = share(left(self.deadlines.stop_at, now)).min(LONGEST_WAIT);
+        let time = share(left(self.deadlines.stop_at, now)).min(MAX_WAIT);
         RetryBudget::until(now + time, self.clock)
     }
 

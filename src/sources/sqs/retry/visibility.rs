@@ -10,7 +10,7 @@ use super::delays::Delay;
 use super::queue;
 use crate::engine::RetryBudget;
 use crate::sending::regions::Clients;
-use crate::sources::sqs::requests::{self, MOST_ENTRIES};
+use crate::sources::sqs::requests::{self, MAX_ENTRIES};
 
 /// The code with which SQS refuses a delay that ends more than 12 hours after the receive.
 const TOO_LONG: &str = "InvalidParameterValue";
@@ -53,7 +53,7 @@ async fn send_delays<'d>(
             continue;
         };
         let client = clients.for_url(&url);
-        let groups = numbers.chunks(MOST_ENTRIES).map(<[usize]>::to_vec);
+        let groups = numbers.chunks(MAX_ENTRIES).map(<[usize]>::to_vec);
         let refused = requests::send(budget, groups.collect(), |numbers| {
             let entries = numbers
                 .into_iter()

@@ -13,25 +13,25 @@ use aws_sdk_sqs::types::Message;
 use futures_util::future::join;
 use lambda_runtime::Context;
 
-use super::queue::{LONGEST_HOLD, Queue, TIME_TO_DELETE};
+use super::queue::{MAX_HOLD, Queue, TIME_TO_DELETE};
 use super::stop::Stop;
 use crate::engine::left;
 use crate::error::{Error, ErrorKind};
 use crate::runtime::clock::epoch_millis;
 use crate::runtime::mutex::locked;
-use crate::sources::sqs::received::record_of;
+use crate::sources::sqs::received::to_lambda_record;
 use crate::sources::sqs::{SqsBatch, SqsService};
 
 /// A round starts messages during one such part of the timeout, so each has nine tenths of it.
-const PARTS_OF_TIMEOUT: u32 = 10;
+const TIMEOUT_PARTS: u32 = 10;
 
 /// The time that the last round before a stop leaves for deleting its messages. It is never more
 /// than a quarter of the timeout.
-const LEAST_TIME_TO_DELETE: Duration = Duration::from_secs(1);
+const MIN_TIME_TO_DELETE: Duration = Duration::from_secs(1);
 
 /// A stop hands a message back only if it has this many receives left. The message needs one to
 /// run at all, and the next worker may be stopped, too.
-const LEAST_RECEIVES_LEFT: u32 = 2;
+const MIN_RECEIVES_LEFT: u32 = 2;
 
 /// What a worker needs to process its batches.
 pub(super) struct Batches<B> {
@@ -81,7 +81,7 @@ impl<B: Send + 'static> Batches<B> {
                 break;
             }
         }
-        let until = self.end_of_requests();
+        let until = self.request_deadline();
         let (deleted, ()) = join(
             queue.delete(&batch.done, until),
             queue.hand_back(&batch.waiting, until),
@@ -94,7 +94,7 @@ impl<B: Send + 'static> Batches<B> {
     fn has_next_round(&self, batch: &Batch) -> bool {
         let now = self.queue.clock.now();
         let deadline = self.deadline(now);
-        let can_stay_hidden = deadline + 2 * TIME_TO_DELETE <= batch.received_at + LONGEST_HOLD;
+        let can_stay_hidden = deadline + 2 * TIME_TO_DELETE <= batch.received_at + MAX_HOLD;
         let has_whole_timeout = deadline == now + self.timeout;
         !batch.waiting.is_empty()
             && can_stay_hidden
@@ -106,7 +106,7 @@ impl<B: Send + 'static> Batches<B> {
     fn is_near_dead_letter_queue(&self, batch: &Batch) -> bool {
         let receives_left = |message| self.queue.receives_left(message);
         let mut receives_left = batch.waiting.iter().filter_map(receives_left);
-        receives_left.any(|receives| receives < LEAST_RECEIVES_LEFT)
+        receives_left.any(|receives| receives < MIN_RECEIVES_LEFT)
     }
 
     /// Deletes the messages that are done, and hides the waiting ones for longer, as far as the next
@@ -116,16 +116,16 @@ impl<B: Send + 'static> Batches<B> {
         let is_hidden_for_round =
             |batch: &Batch| self.deadline(queue.clock.now()) + TIME_TO_DELETE <= batch.hidden_until;
         if is_hidden_for_round(batch) && self.has_finished_group(batch) {
-            queue.delete(&batch.done, self.end_of_requests()).await?;
+            queue.delete(&batch.done, self.request_deadline()).await?;
             batch.done.clear();
         }
         if is_hidden_for_round(batch) {
             return Ok(());
         }
-        let (now, until) = (queue.clock.now(), self.end_of_requests());
+        let (now, until) = (queue.clock.now(), self.request_deadline());
         // The round begins only after these requests, which may take `TIME_TO_DELETE`, too.
         let needed = TIME_TO_DELETE + self.timeout + TIME_TO_DELETE;
-        let longest = left(batch.received_at + LONGEST_HOLD, now);
+        let longest = left(batch.received_at + MAX_HOLD, now);
         let hidden_for = queue.visibility_timeout.max(needed).min(longest);
         let (deleted, are_hidden) = join(
             queue.delete(&batch.done, until),
@@ -156,7 +156,7 @@ impl<B: Send + 'static> Batches<B> {
         // If the process was paused since the messages were hidden, the round gets less time.
         let deadline = self.deadline(now).min(batch.hidden_until - TIME_TO_DELETE);
         let is_last = self.stop.is_requested() && self.is_near_dead_letter_queue(batch);
-        let starts_until = now + self.timeout / PARTS_OF_TIMEOUT;
+        let starts_until = now + self.timeout / TIMEOUT_PARTS;
         let postponed = Mutex::new(Vec::new());
         let is_postponed = |position| {
             let mut postponed = locked(&postponed);
@@ -167,8 +167,10 @@ impl<B: Send + 'static> Batches<B> {
             is_postponed
         };
         let messages = std::mem::take(&mut batch.waiting);
-        let records = messages.iter().map(|one| record_of(one, &self.queue.arn));
-        let records = SqsBatch::of_records(records);
+        let records = messages
+            .iter()
+            .map(|one| to_lambda_record(one, &self.queue.arn));
+        let records = SqsBatch::from_records(records);
         let mut context = Context::default();
         context.deadline = epoch_millis(deadline);
         let processing = self.service.process_batch(records, &context, &is_postponed);
@@ -195,21 +197,21 @@ impl<B: Send + 'static> Batches<B> {
 
     /// Returns the deadline of a round that begins now.
     fn deadline(&self, now: SystemTime) -> SystemTime {
-        let time_to_delete = LEAST_TIME_TO_DELETE.min(self.timeout / 4);
-        match self.end_of_worker() {
+        let time_to_delete = MIN_TIME_TO_DELETE.min(self.timeout / 4);
+        match self.stop_deadline() {
             Some(end) => (now + self.timeout).min(end - time_to_delete),
             None => now + self.timeout,
         }
     }
 
     /// Returns when to stop waiting for the answer to a request that is sent now.
-    fn end_of_requests(&self) -> SystemTime {
+    fn request_deadline(&self) -> SystemTime {
         let usual = self.queue.clock.now() + TIME_TO_DELETE;
-        self.end_of_worker().map_or(usual, |end| end.min(usual))
+        self.stop_deadline().map_or(usual, |end| end.min(usual))
     }
 
     /// Returns the time by which the worker has promised to end, once it is asked to stop.
-    fn end_of_worker(&self) -> Option<SystemTime> {
+    fn stop_deadline(&self) -> Option<SystemTime> {
         Some(self.stop.requested_at()? + self.timeout + TIME_TO_DELETE)
     }
 }

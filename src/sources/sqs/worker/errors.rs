@@ -22,7 +22,7 @@ pub(super) enum QueueError {
 
 impl QueueError {
     /// Classifies an error of the SDK. `action` is what IAM calls the request.
-    pub(super) fn of<E>(error: SdkError<E>, (url, action): (&str, &str)) -> Self
+    pub(super) fn classify<E>(error: SdkError<E>, (url, action): (&str, &str)) -> Self
     where
         E: ProvideErrorMetadata + StdError + Send + Sync + 'static,
         SqsError: From<SdkError<E>>,

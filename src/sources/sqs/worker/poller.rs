@@ -12,11 +12,11 @@ use crate::engine::elapsed;
 use crate::error::Error;
 use crate::protocol::record::FencingToken;
 use crate::runtime::mutex::locked;
-use crate::sources::sqs::requests::MOST_ENTRIES;
+use crate::sources::sqs::requests::MAX_ENTRIES;
 
 /// The limits of the pause after a failure. The limit doubles with each failure in a row.
 const FIRST_BACKOFF: Duration = Duration::from_secs(1);
-const LONGEST_BACKOFF: Duration = Duration::from_secs(30);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 /// Once no poll has succeeded for this long, a failed poll needs a person, and is logged as an
 /// error.
@@ -45,7 +45,7 @@ impl<B: Send + 'static> Poller<B> {
     /// Polls until the worker stops, or until an error shows that polling again can't help.
     pub(super) async fn run(self: Arc<Self>) -> Result<(), Error> {
         // A poll asks for no more messages than the service starts at once.
-        let full_batch = self.batches.service.concurrency.min(MOST_ENTRIES);
+        let full_batch = self.batches.service.concurrency.min(MAX_ENTRIES);
         let (mut most, mut backoff) = (full_batch, FIRST_BACKOFF);
         while let Some(messages) = self.receive(most).await? {
             if messages.is_empty() {
@@ -120,7 +120,7 @@ impl<B: Send + 'static> Poller<B> {
     /// Pauses for a random time up to `limit` and up to `at_most`, and doubles the limit.
     async fn back_off(&self, limit: &mut Duration, at_most: Duration) {
         let pause = self.batches.queue.clock.jitter(*limit);
-        *limit = LONGEST_BACKOFF.min(2 * *limit);
+        *limit = MAX_BACKOFF.min(2 * *limit);
         self.batches.stop.sleep(pause.min(at_most)).await;
     }
 }

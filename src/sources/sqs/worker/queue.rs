@@ -37,7 +37,7 @@ pub(super) const TIME_TO_DELETE: Duration = Duration::from_secs(5);
 
 /// For how long after its receive the worker can keep a message hidden. SQS allows 12 hours, but
 /// its count may have begun with a poll that the worker has repeated for five minutes.
-pub(super) const LONGEST_HOLD: Duration = Duration::from_secs(12 * 60 * 60 - 6 * 60);
+pub(super) const MAX_HOLD: Duration = Duration::from_secs(12 * 60 * 60 - 6 * 60);
 
 /// After this time, a message that was handed back is visible again. Without it, an open poll of
 /// the worker that is stopping would receive the message.
@@ -164,7 +164,7 @@ impl Queue {
                 Err(error) => {
                     let reason = reason(&error);
                     let what = (self.url.as_str(), "sqs:DeleteMessage");
-                    if let QueueError::Fatal(error) = QueueError::of(error, what) {
+                    if let QueueError::Fatal(error) = QueueError::classify(error, what) {
                         fatal.get_or_init(|| error);
                     }
                     Err(reason)
@@ -314,7 +314,7 @@ where
     let answer = pin!(budget.call(Box::pin(request)));
     match select(answer, pin!(stop.after(POLL_TIME))).await {
         Either::Left((RequestOutcome::Answered(answer), _)) => {
-            answer.map_err(|error| QueueError::of(error, what))
+            answer.map_err(|error| QueueError::classify(error, what))
         }
         _ => Err(QueueError::no_answer()),
     }

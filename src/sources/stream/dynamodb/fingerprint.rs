@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::json::Pointer;
 use crate::protocol::fingerprint::Fingerprint;
 use crate::sources::stream::change::{Change, misfit, parse_image};
-use crate::sources::stream::decoder::of_read;
+use crate::sources::stream::decoder::read_fingerprint;
 use crate::transaction::decode::decode_with_skipped;
 
 impl DynamoDbRecord {
@@ -26,7 +26,7 @@ impl DynamoDbRecord {
         except: &[Pointer],
     ) -> Result<(Change<T>, Option<Fingerprint>), Error> {
         let mut images = Images::default();
-        let change = self.change_of(|image, name| {
+        let change = self.decode_change(|image, name| {
             let item = parse_image(image, name)?;
             let (body, skipped) = decode_with_skipped(&item).map_err(|why| misfit(name, &why))?;
             images.add(name, &item, skipped);
@@ -62,7 +62,7 @@ impl Images {
         self.text.push('}');
         let skipped = self.skipped.into_iter();
         let skipped = skipped.filter_map(|place| self.text.get(place)).collect();
-        of_read(&self.text, skipped, except)
+        read_fingerprint(&self.text, skipped, except)
     }
 
     fn write_map(&mut self, map: &HashMap<String, AttributeValue>, skipped: &Skipped) {

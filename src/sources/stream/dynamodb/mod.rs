@@ -104,7 +104,7 @@ impl Idempotency {
         H: Handler<Change<T>, DynamoDbRecord>, // with a client: move |m| f(client.clone(), m)
     {
         let decoder = Decoder {
-            body: Arc::new(|record: &DynamoDbRecord| record.change_of(image)),
+            body: Arc::new(|record: &DynamoDbRecord| record.decode_change(image)),
             with_fingerprint: Some(DynamoDbRecord::change_with_fingerprint),
         };
         StreamService::new(self, READER, decoder, handler)
@@ -207,7 +207,7 @@ impl DynamoDbRecord {
     }
 
     /// Builds the change from what `decode` makes of each image and its name.
-    fn change_of<T>(
+    fn decode_change<T>(
         &self,
         mut decode: impl FnMut(Option<&str>, &str) -> Result<T, Error>,
     ) -> Result<Change<T>, Error> {
@@ -317,7 +317,7 @@ fn read_record(raw: Raw<'_>) -> StreamRecord<DynamoDbRecord> {
 
 /// Reads as many fields of a stream record as possible, and keeps the first error in `fault`.
 fn read_fields(raw: Raw<'_>, fault: &mut Fault) -> DynamoDbRecord {
-    let Some(record) = fault.require(Members::of(raw), "the record is not a JSON object") else {
+    let Some(record) = fault.require(Members::parse(raw), "the record is not a JSON object") else {
         return DynamoDbRecord::default();
     };
     let change = fault.keep(record.object("dynamodb"));

@@ -3,7 +3,7 @@
 use super::parked::ParkedMark;
 use crate::error::{Error, RecordError};
 use crate::protocol::verdict::{Retry, Verdict};
-use crate::report::{Outcome, Report, outcome_of};
+use crate::report::{Outcome, Report, classify_error};
 
 /// Turns the report of a duplicate into a failure if its key is parked, unless the verdict is `Replay`.
 pub(crate) fn fail_if_parked(report: &mut Report, retry: Retry) {
@@ -21,7 +21,7 @@ pub(crate) fn fail_if_parked(report: &mut Report, retry: Retry) {
     match error.verdict(retry) {
         Verdict::Replay => {}
         Verdict::Block | Verdict::FailAlone | Verdict::Wait | Verdict::Skip | Verdict::Park => {
-            (report.outcome, report.reason) = outcome_of(&error);
+            (report.outcome, report.reason) = classify_error(&error);
             report.result = None;
             report.error = Some(error);
         }

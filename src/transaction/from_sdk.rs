@@ -13,20 +13,20 @@ use super::write::Write;
 
 impl From<TransactWriteItem> for Write {
     fn from(action: TransactWriteItem) -> Self {
-        Self::of_sdk(Box::new(action))
+        Self::from_sdk(Box::new(action))
     }
 }
 
 impl Write {
     /// Creates a write from an action of the SDK. Any number or raw JSON of `serde_json` that
     /// `serde_dynamo` has turned into a map is replaced with the value that it stands for.
-    fn of_sdk(mut action: Box<TransactWriteItem>) -> Self {
+    fn from_sdk(mut action: Box<TransactWriteItem>) -> Self {
         let error = unwrap_action(&mut action).err();
         Self::new(action).with_error(error)
     }
 
     /// Creates a write from what a builder of the SDK returns, and keeps its error for validation.
-    pub(super) fn of_built(action: Result<impl Into<Self>, BuildError>) -> Self {
+    pub(super) fn from_built(action: Result<impl Into<Self>, BuildError>) -> Self {
         match action {
             Ok(action) => action.into(),
             Err(error) => Self::with_action(|_| {}).with_error(Some(error.to_string())),
@@ -38,7 +38,7 @@ impl Write {
     fn with_action(fill: impl FnOnce(&mut TransactWriteItem)) -> Self {
         let mut action = Box::new(TransactWriteItem::builder().build());
         fill(&mut action);
-        Self::of_sdk(action)
+        Self::from_sdk(action)
     }
 }
 

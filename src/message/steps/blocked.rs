@@ -51,7 +51,7 @@ impl StepBlocked {
 
     /// Returns the error for a later step or `run` that may not begin because of this error. `call`
     /// is how the new error's text names that step or `run`.
-    pub(super) fn of_call(&self, call: &dyn fmt::Display) -> Self {
+    pub(super) fn for_call(&self, call: &dyn fmt::Display) -> Self {
         Self {
             why: format!("{call} was not begun after this error: {self}"),
             is_final: self.is_final,
