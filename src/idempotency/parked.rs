@@ -100,7 +100,7 @@ impl Redrive {
     }
 
     /// Returns whether the calls before parking were made for a different payload than that of this
-    /// `run`, which then must not reuse their results or downstream keys (S3).
+    /// `run`, which then must not reuse their results or downstream keys (S13).
     fn differs_from(&self, mark: &ParkedMark) -> bool {
         mark.called_for.as_ref().is_some_and(|parked| {
             !self.payload.is_empty() && self.payload.iter().all(|ours| ours.as_str() != parked)

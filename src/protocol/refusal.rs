@@ -54,7 +54,7 @@ impl ClaimRequest {
 
     /// Returns whether the record may belong to another payload. The claim must then not continue
     /// the record, because the attempt would use results of steps that were saved for other data
-    /// (S3).
+    /// (S13).
     ///
     /// The *whole payload* is compared by a second fingerprint, which ignores the user's choice of
     /// fields. A fingerprint is *partial* if it leaves out more than the user has asked for. If both
@@ -109,7 +109,7 @@ impl ClaimRequest {
             return Refusal::OtherOwner(kind);
         }
         let fingerprint = self.fingerprint.as_ref();
-        // S3. Saved results of another payload are a mismatch only once their attempt has ended.
+        // S13. Saved results of another payload are a mismatch only once their attempt has ended.
         // While it runs, it may still complete the record, and this message would then be a
         // duplicate.
         if holds_results(record, self.now) && self.is_for_another_payload(record) {

@@ -60,7 +60,7 @@ fn verdict(obstacle: Obstacle, retry: Retry) -> Verdict {
             ShardWithParking => Park,
         },
         // A person may still save such a message, so it is never dropped. Parking keeps it, too. After
-        // another payload's steps, the work is not done, and its saved results are not ours (S3).
+        // another payload's steps, the work is not done, and its saved results are not ours (S13).
         (UnorderedVersions, _) | (OtherCompleted { .. }, true) | (OtherSteps, false) => match retry
         {
             Queue | Invocation | PipeFromStream | Shard | Caller => Block,

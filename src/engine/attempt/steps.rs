@@ -226,7 +226,7 @@ impl<'e> Driver<'e> {
             RequestOutcome::NoTime | RequestOutcome::NoAnswer => {
                 return self.give_up(handler_errors::step_not_recorded(&pending_step, error));
             }
-            // S3. Another client or event has saved steps under this key in the meantime. Neither
+            // S13. Another client or event has saved steps under this key in the meantime. Neither
             // may get the other's results.
             RequestOutcome::Answered(StepAnswer::Recorded(record))
                 if recorder.steps.belong_to_another(&record.steps) =>

@@ -136,7 +136,7 @@ impl RecordedSteps {
     }
 
     /// Returns whether the results in `stored` belong to a different request with the same key, and
-    /// so must not be used here (S3). That is the case if they were saved with a different value
+    /// so must not be used here (S13). That is the case if they were saved with a different value
     /// for a property that this attempt has passed to `bind`, as when a late attempt for another
     /// HTTP client has written first.
     pub(crate) fn belong_to_another(&self, stored: &StepResults) -> bool {
@@ -156,7 +156,7 @@ impl RecordedSteps {
         self.step_states().took_over = true;
     }
 
-    /// Adds the results of a parked stream record to the `run` that reprocesses it (S3.3). If both
+    /// Adds the results of a parked stream record to the `run` that reprocesses it (S13.3). If both
     /// records have a result for a step, the `run` keeps its own. No new step begins until the handler
     /// has reached the parked steps (S9).
     pub(crate) fn inherit(&self, stored: StepResults, has_called_others: bool) {
@@ -170,7 +170,7 @@ impl RecordedSteps {
 
     /// Ties the results of steps to one value of a property of the request, such as its HTTP client
     /// or its `detail-type`. Returns `false` if an earlier attempt has stored a different value
-    /// under `name` (S3).
+    /// under `name` (S13).
     ///
     /// The value is written as a label before the first call, because the call of another client
     /// would use the same downstream key. An attempt without steps leaves no label.

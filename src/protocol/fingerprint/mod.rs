@@ -54,7 +54,7 @@ impl Fingerprint {
     /// Returns whether a claim that takes over a record with steps overwrites the stored
     /// fingerprint with this one. That happens only if the service compares payloads. If the
     /// fingerprint for steps or that of a `run` did so, the record would no longer
-    /// show which payload its saved results belong to (S3).
+    /// show which payload its saved results belong to (S13).
     ///
     /// Neither does a fingerprint that covers a `detail-type`, because the claim may not have compared
     /// that type. Suppose that a payment's capture has saved results without this fingerprint. Its
@@ -84,7 +84,7 @@ impl Fingerprint {
 
     /// Returns whether this fingerprint leaves out a part of the payload, although the user has not
     /// asked for that. It only tells apart two events with the same id, or ignores an enrichment.
-    /// Saved results of steps are then used only if the whole payload matches too (S3).
+    /// Saved results of steps are then used only if the whole payload matches too (S13).
     pub(crate) fn is_partial(&self) -> bool {
         matches!(self.kind(), Kind::SharedId | Kind::ReadInPipe)
     }

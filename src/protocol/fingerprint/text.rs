@@ -296,7 +296,7 @@ impl Fingerprint {
     }
 
     /// Turns this into a fingerprint that only keeps saved results of steps from being used for
-    /// another payload (S3). It is not compared once the record is completed.
+    /// another payload (S13). It is not compared once the record is completed.
     pub(crate) fn for_steps(self) -> Self {
         Self::with_kind(Kind::Steps, [STEPS_PREFIX, &self.text].concat())
     }

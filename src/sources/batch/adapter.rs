@@ -34,7 +34,7 @@ pub(crate) trait Adapter: Send + Sync {
     fn prepare(&self, record: Self::Record) -> ReadyOrSkipped<Self::Body, Self::Source>;
 
     /// Returns the payload that is hashed so that saved step results are reused only for the same
-    /// payload (invariant S3). Returns `None` if the payload may change between the deliveries of
+    /// payload (invariant S13). Returns `None` if the payload may change between the deliveries of
     /// one message.
     fn payload<'a>(&self, source: &'a Self::Source) -> Option<Cow<'a, str>>;
 

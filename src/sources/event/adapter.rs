@@ -209,7 +209,7 @@ impl<B: Send + 'static> EventAdapter<B> {
     }
 
     /// Fails if an event with another `detail-type` has saved results of steps under this key
-    /// (invariant S3). A payment's capture and its refund may have the same key and body, and must
+    /// (invariant S13). A payment's capture and its refund may have the same key and body, and must
     /// not share results. The type is stored next to those results, because only the default
     /// fingerprint covers it.
     fn bind_steps(&self, event: &Event, attempt: &Attempt) -> Result<(), Error> {

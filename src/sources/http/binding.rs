@@ -89,7 +89,7 @@ impl RequestBinding {
     }
 
     /// Has the hashes saved with the results of steps, so that a different request cannot use those
-    /// results (invariant S3). If an earlier request has saved other hashes, returns the first part
+    /// results (invariant S13). If an earlier request has saved other hashes, returns the first part
     /// that differs.
     pub(super) fn bind(&self, steps: &RecordedSteps) -> Option<BoundPart> {
         self.hashes.iter().find_map(|(&part, hash)| {

@@ -340,7 +340,7 @@ impl ParkingContext {
             Ok(Success::Completed { .. }) | Err(_) => return None,
         };
         // P3. With a redrive key, this payload would be applied on top of a completed one, or reuse
-        // the calls that were made for another (S3).
+        // the calls that were made for another (S13).
         let (redriven, what) = match mark {
             Some(mark) if !mark.has_called_others => (Some(key.as_str()), OTHER_WAS_PARKED),
             None if is_completed => (None, OTHER_WAS_COMPLETED),

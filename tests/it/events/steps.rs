@@ -1,4 +1,4 @@
-//! Results of steps belong to what the producer of an event sent (S3).
+//! Results of steps belong to what the producer of an event sent (S13).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

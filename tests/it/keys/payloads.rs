@@ -1,4 +1,4 @@
-//! Two payloads under one key, while the record is unfinished: who gets the results of its steps (S3).
+//! Two payloads under one key, while the record is unfinished: who gets the results of its steps (S13).
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A second message under the same key: results of steps belong to one payload (S3).
+//! A second message under the same key: results of steps belong to one payload (S13).
 
 use lambda_idempotency::{HandlerError, Key, Message, Outcome, Reason, SqsService, Transaction};
 use serde_json::{Value, json};

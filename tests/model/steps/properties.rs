@@ -10,11 +10,11 @@ pub(super) const NEVER_AGAIN: &str =
 pub(super) const KEPT: &str =
     "S1: the result of a finished call is kept while the life of its record lasts";
 pub(super) const ONE_RESULT: &str = "S2: every attempt continues with the stored result";
-pub(super) const SAME_LIFE: &str = "S3: no result crosses lives of a key or payloads";
+pub(super) const SAME_LIFE: &str = "S13: no result crosses lives of a key or payloads";
 pub(super) const NO_OPEN_STEP: &str =
     "S4: nothing is committed after a step whose result has not reached the handler";
 pub(super) const ONLY_RESULTS_REFUSE: &str =
-    "S3: without fingerprints, only steps refuse another payload";
+    "S13: without fingerprints, only steps refuse another payload";
 pub(super) const ONE_PROVIDER: &str = "S8, S9: of two providers, only one is called";
 pub(super) const BOOKED: &str =
     "S8, S10: a commit has the result of each step that was ever called";

@@ -81,7 +81,7 @@ pub async fn charge(
     if is_made.load(std::sync::atomic::Ordering::Relaxed) {
         world.provider.of(&key).confirmed += 1;
     }
-    // S3.
+    // S13.
     if world.provider.payloads[charge] != message.body.payload {
         world.violate(|| format!("{key} goes on with the charge of another payload"));
     }
