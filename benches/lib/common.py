@@ -20,7 +20,7 @@ OUT = TARGET / "bench"
 PROGRAMS = TARGET / "release"
 LIBRARY = "lambda-idempotency"
 MODES = ("claim-first", "at-commit", "grouped", "claim-first-grouped")
-# This mode has a handler of its own, so only the comparison runs it.
+# This mode has a handler of its own, so the benchmarks that vary the handler leave it out.
 BY_VERSION = "by-version"
 # The settings of the project templates: `claim-first` with a key from the body, and this log.
 TEMPLATES = "templates"

@@ -10,7 +10,7 @@ from typing import Any
 
 import common
 import tables
-from common import MODES, OUT, by_hand, check_rows, compared, events, library, progress
+from common import BY_VERSION, MODES, OUT, TEMPLATES, by_hand, check_rows, compared, events, library, progress
 from processes import Run, Store, System, run
 
 BATCH = 10
@@ -34,7 +34,7 @@ def measure(store: Store, system: System, workers: int, core: int) -> Run:
 def in_pairs(store: Store, latency_ms: int, rounds: int, core: int) -> dict[tuple[str, str], dict[str, Any]]:
     """Returns the figures of each kind of runtime and each mode, next to those of its loop."""
     store.tell(f"latency {latency_ms}")
-    cases = [(threads, mode) for threads in WORKERS for mode in MODES]
+    cases = [(threads, mode) for threads in WORKERS for mode in (*MODES, BY_VERSION, TEMPLATES)]
     runs: dict[tuple[str, System], list[Run]] = defaultdict(list)
     for number in range(rounds):
         for threads, mode in cases:
