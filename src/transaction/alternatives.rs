@@ -77,16 +77,16 @@ impl<R> Transaction<R> {
     pub fn if_stale(mut self, mut instead: Transaction<R>) -> Self {
         self.check_if_stale_is_last(&instead);
         let mut next = Some(&mut instead);
-        while let Some(one) = next {
-            one.is_if_stale = true;
-            next = one.alternative.as_deref_mut();
+        while let Some(transaction) = next {
+            transaction.is_if_stale = true;
+            next = transaction.alternative.as_deref_mut();
         }
         self.append(instead);
         self
     }
 
     fn has_if_stale(&self) -> bool {
-        self.chain().any(|one| one.is_if_stale)
+        self.chain().any(|transaction| transaction.is_if_stale)
     }
 
     /// Returns this transaction, followed by all its alternatives.
@@ -111,7 +111,8 @@ impl<R> Transaction<R> {
     /// A chain that is too long is cut off one past `MAX_ALTERNATIVES`. Validation still rejects
     /// it, and a handler that calls `or_else` in a long loop does not take quadratic time.
     fn append(&mut self, added: Self) {
-        let (mut tail, mut added) = (&mut self.alternative, Some(Box::new(added)));
+        let mut tail = &mut self.alternative;
+        let mut added = Some(Box::new(added));
         for _ in 0..=MAX_ALTERNATIVES {
             if tail.is_none() {
                 *tail = added.take();
@@ -130,7 +131,9 @@ impl<R> Transaction<R> {
         if !self.has_if_stale() {
             return Ok(());
         }
-        let before = self.chain().take_while(|one| !one.is_if_stale);
+        let before = self
+            .chain()
+            .take_while(|transaction| !transaction.is_if_stale);
         let mut conditional = before
             .flat_map(Self::writes)
             .filter(|write| write.has_condition())

@@ -26,7 +26,7 @@ impl Prepared {
              a `Snapshot` or another optimistic lock"
         } else if self.data.is_some() {
             "a result can't be stored. Remove `returning`, or use another mode"
-        } else if alternatives.clone().any(|one| !one.is_if_stale) {
+        } else if alternatives.clone().any(|write_set| !write_set.is_if_stale) {
             "one delivery could commit the `or_else`, and a later delivery the first transaction. \
              Remove `or_else`, or use another mode"
         } else if !alternatives.all(Self::is_empty) {

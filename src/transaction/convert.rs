@@ -46,7 +46,9 @@ pub(super) fn to_set(
 ) -> Result<AttributeValue, Error> {
     let mixed =
         || Error::custom("a set holds only strings, only numbers or only `serde_bytes` values");
-    let (mut texts, mut numbers, mut binary) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let mut texts = BTreeSet::new();
+    let mut numbers = BTreeSet::new();
+    let mut binary = BTreeSet::new();
     for element in elements {
         match to_value(element)? {
             AttributeValue::S(text) => texts.insert(text),
@@ -89,7 +91,10 @@ pub(crate) fn from_json(node: Node<'_>) -> Option<AttributeValue> {
 /// Returns the JSON text inside this map, if the map is a wrapper: the struct with one private
 /// field as which `serde_json` serializes a `RawValue` or a number of arbitrary precision.
 fn wrapped(members: &Item) -> Option<&str> {
-    let (name, value) = members.iter().next().filter(|_| members.len() == 1)?;
+    if members.len() != 1 {
+        return None;
+    }
+    let (name, value) = members.iter().next()?;
     let json = value.as_s().ok()?;
     (name == NUMBER || name == RAW_VALUE).then_some(json)
 }

@@ -31,21 +31,26 @@ const MONTHS: [&str; 12] = [
 pub(super) fn sorts_wrongly(text: &str) -> bool {
     let (word, rest) = split_word(text);
     let is_named = is_among(word, &WEEKDAYS) || is_among(word, &MONTHS);
-    (is_named && rest.starts_with([',', ' '])) || begins_with_day_or_month(text).is_some()
+    (is_named && rest.starts_with([',', ' '])) || begins_with_day_or_month(text)
 }
 
 /// Matches `3 Dec`, `03-Dec`, `12/3/2026` and `03.12.2026`.
-fn begins_with_day_or_month(text: &str) -> Option<()> {
+fn begins_with_day_or_month(text: &str) -> bool {
     let (first, rest) = split_number(text);
-    let (separator, rest) = rest.split_at_checked(1)?;
+    let Some((separator, rest)) = rest.split_at_checked(1) else {
+        return false;
+    };
     if !matches!(first.len(), 1 | 2) || !matches!(separator, " " | "/" | "-" | ".") {
-        return None;
+        return false;
     }
     if is_among(split_word(rest).0, &MONTHS) {
-        return matches!(first.parse(), Ok(1..=31_u8)).then_some(());
+        return matches!(first.parse(), Ok(1..=31_u8));
     }
     let (second, rest) = split_number(rest);
-    let (year, _) = split_number(rest.strip_prefix(separator)?);
+    let Some(rest) = rest.strip_prefix(separator) else {
+        return false;
+    };
+    let (year, _) = split_number(rest);
     let are_day_and_month = match separator {
         " " => false,
         // `1.0.1900` is a release number.
@@ -53,7 +58,7 @@ fn begins_with_day_or_month(text: &str) -> Option<()> {
         _ => matches!(second.len(), 1 | 2),
     };
     let is_year = year.len() == 4 && matches!(year.parse(), Ok(1900..=2099_u16));
-    (are_day_and_month && is_year).then_some(())
+    are_day_and_month && is_year
 }
 
 /// Returns whether `word` is one of these names, whole or in three letters.

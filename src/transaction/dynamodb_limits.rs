@@ -3,7 +3,6 @@
 //!
 //! [limits]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Constraints.html
 
-/// The most actions in one transaction.
 pub(crate) const MAX_ACTIONS: usize = 100;
 pub(super) const MAX_WRITES: usize = MAX_ACTIONS - 1;
 pub(crate) const MAX_TRANSACTION_BYTES: usize = 4 * 1024 * 1024;
@@ -19,6 +18,6 @@ pub(crate) const RECORD_OVERHEAD_BYTES: usize = 2 * 1024;
 
 /// A lower bound of the size of an idempotency record without its result. It assumes attribute
 /// names of one letter, the shortest key, the status, a token and one timestamp.
-const SMALLEST_RECORD_BYTES: usize = 48;
+const MIN_RECORD_BYTES: usize = 48;
 
-pub(super) const MAX_RESULT_BYTES: usize = MAX_ITEM_BYTES - SMALLEST_RECORD_BYTES;
+pub(super) const MAX_RESULT_BYTES: usize = MAX_ITEM_BYTES - MIN_RECORD_BYTES;

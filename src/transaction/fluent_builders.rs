@@ -13,7 +13,7 @@ use super::write::Write;
 
 /// Copies what all three requests have into the SDK's builder of an action, and builds the write. A
 /// missing table stays empty, so that the validation of the transaction reports it.
-macro_rules! write_of {
+macro_rules! build_write {
     ($request:ident, $action:expr) => {{
         let action = $action
             .table_name($request.get_table_name().as_deref().unwrap_or_default())
@@ -39,7 +39,7 @@ macro_rules! write_of {
 impl From<PutItemFluentBuilder> for Write {
     fn from(request: PutItemFluentBuilder) -> Self {
         let item = request.get_item().clone().unwrap_or_default();
-        write_of!(request, Put::builder().set_item(Some(item)))
+        build_write!(request, Put::builder().set_item(Some(item)))
     }
 }
 
@@ -50,7 +50,7 @@ impl From<UpdateItemFluentBuilder> for Write {
         let update = Update::builder()
             .set_key(Some(key))
             .update_expression(expression.unwrap_or_default());
-        let mut write = write_of!(request, update);
+        let mut write = build_write!(request, update);
         if request.get_attribute_updates().is_some() {
             write.fail(
                 "a transaction can't have the legacy `attribute_updates`; write the changes as an \
@@ -69,6 +69,6 @@ impl From<UpdateItemFluentBuilder> for Write {
 impl From<DeleteItemFluentBuilder> for Write {
     fn from(request: DeleteItemFluentBuilder) -> Self {
         let key = request.get_key().clone().unwrap_or_default();
-        write_of!(request, Delete::builder().set_key(Some(key)))
+        build_write!(request, Delete::builder().set_key(Some(key)))
     }
 }

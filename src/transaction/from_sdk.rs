@@ -44,8 +44,10 @@ impl Write {
 
 /// Applies [`unwrap_json`] to an action's item or key, and to the values of its expressions.
 fn unwrap_action(action: &mut TransactWriteItem) -> Result<(), String> {
-    let (put, update) = (action.put.as_mut(), action.update.as_mut());
-    let (delete, check) = (action.delete.as_mut(), action.condition_check.as_mut());
+    let put = action.put.as_mut();
+    let update = action.update.as_mut();
+    let delete = action.delete.as_mut();
+    let check = action.condition_check.as_mut();
     let parts = [
         put.map(|put| (&mut put.item, &mut put.expression_attribute_values)),
         update.map(|update| (&mut update.key, &mut update.expression_attribute_values)),

@@ -134,7 +134,8 @@ pub(crate) fn key_attributes<'a>(
 }
 
 fn key_on<'a>(write: &'a Write, table: &str) -> Option<&'a Item> {
-    write.key().filter(|_| write.table() == table)
+    let key = write.key()?;
+    (write.table() == table).then_some(key)
 }
 
 fn item_id<'a>(

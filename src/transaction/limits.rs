@@ -52,7 +52,7 @@ pub fn check_write(write: &Write) -> Result<(), WriteFault> {
     }
     check_values(write).map_err(WriteFault::Value)?;
     check_expressions(write.expressions())?;
-    let bytes = item_size(write.item(), smallest_number);
+    let bytes = item_size(write.item(), min_number_size);
     if bytes > MAX_ITEM_BYTES {
         return Err(WriteFault::ItemTooLarge(bytes));
     }
@@ -77,8 +77,9 @@ fn check_expressions(expressions: Expressions<'_>) -> Result<(), WriteFault> {
         }
     }
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b':' | b'#');
-    let of_names = expressions.names.into_iter().flat_map(|names| names.keys());
-    for placeholder in of_names.chain(expressions.values.into_iter().flat_map(Item::keys)) {
+    let name_placeholders = expressions.names.into_iter().flat_map(|names| names.keys());
+    for placeholder in name_placeholders.chain(expressions.values.into_iter().flat_map(Item::keys))
+    {
         if placeholder.len() > MAX_PLACEHOLDER_BYTES || !placeholder.bytes().all(is_allowed) {
             return Err(WriteFault::Placeholder(placeholder.clone()));
         }
@@ -98,17 +99,17 @@ pub(super) fn check_result(json: &str, writes: &[Write]) -> Result<(), LimitErro
 /// Returns whether these attributes and the usual attributes of an idempotency record are likely to
 /// fit into one item.
 pub(crate) fn may_fit_record(attributes: &Item) -> bool {
-    item_size(Some(attributes), smallest_number) + RECORD_OVERHEAD_BYTES <= MAX_ITEM_BYTES
+    item_size(Some(attributes), min_number_size) + RECORD_OVERHEAD_BYTES <= MAX_ITEM_BYTES
 }
 
 /// Checks the total size of the writes and the result. For an update only the key is counted,
 /// because the size of the updated item is unknown here.
 fn check_total(writes: &[Write], result_bytes: usize) -> Result<(), LimitError> {
-    let of_writes = writes.iter().map(|write| {
+    let sizes = writes.iter().map(|write| {
         let item_or_key = write.item().or(write.key());
-        item_size(item_or_key, smallest_number)
+        item_size(item_or_key, min_number_size)
     });
-    let total = result_bytes + of_writes.sum::<usize>();
+    let total = result_bytes + sizes.sum::<usize>();
     if total > MAX_TRANSACTION_BYTES {
         return Err(LimitError::TransactionTooLarge(total));
     }
@@ -121,8 +122,8 @@ pub(crate) fn writes_size(writes: &[Write]) -> usize {
     writes
         .iter()
         .map(|write| {
-            item_size(write.item().or(write.key()), largest_number)
-                + item_size(write.expression_values(), largest_number)
+            item_size(write.item().or(write.key()), max_number_size)
+                + item_size(write.expression_values(), max_number_size)
         })
         .sum()
 }
@@ -185,7 +186,7 @@ fn value_size(value: &AttributeValue, number: fn(&str) -> usize) -> usize {
 
 /// Returns a lower bound of the size of a number. DynamoDB counts one byte, plus one for every two
 /// significant digits. Zero has no significant digit, and every other number has at least one.
-fn smallest_number(text: &str) -> usize {
+fn min_number_size(text: &str) -> usize {
     let mut coefficient = text.bytes().take_while(|byte| !matches!(byte, b'e' | b'E'));
     if coefficient.any(|byte| matches!(byte, b'1'..=b'9')) {
         2
@@ -196,6 +197,6 @@ fn smallest_number(text: &str) -> usize {
 
 /// Returns an upper bound of the size of a number: one byte, one more for the sign, and half a byte
 /// for each digit, rounded up on each side of the point.
-fn largest_number(text: &str) -> usize {
+fn max_number_size(text: &str) -> usize {
     text.len() / 2 + 3
 }

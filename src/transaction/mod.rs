@@ -518,7 +518,7 @@ pub(crate) struct Prepared {
 impl Prepared {
     /// Returns this write set, followed by all its alternatives.
     pub(crate) fn chain(&self) -> impl Iterator<Item = &Self> + Clone {
-        std::iter::successors(Some(self), |one| one.alternative.as_deref())
+        std::iter::successors(Some(self), |write_set| write_set.alternative.as_deref())
     }
 
     /// Creates a transaction without writes or a result, whose commit only marks the record as

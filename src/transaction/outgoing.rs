@@ -23,7 +23,7 @@ use crate::json;
 /// adds, the message then fits into 256 KiB, the limit of older queues.
 const MAX_BYTES: usize = 255 * 1024;
 
-pub(crate) const MAX_DELAY: Duration = Duration::from_secs(15 * 60);
+pub(crate) const MAX_DELAY: Duration = Duration::from_mins(15);
 
 /// The beginnings of the attribute names that belong to AWS or to this crate, in lower case.
 const RESERVED: [&str; 3] = ["aws.", "amazon.", "lambdaidempotency"];
@@ -215,10 +215,10 @@ impl AttributeValue {
 pub(super) fn message_size(body: &str, attributes: &Attributes) -> usize {
     // The name of the type, and what DynamoDB adds for a map.
     const PER_ATTRIBUTE: usize = 20;
-    let of_attributes = attributes
+    let attribute_sizes = attributes
         .iter()
         .map(|(name, value)| PER_ATTRIBUTE + name.len() + value.text().len());
-    body.len() + of_attributes.sum::<usize>()
+    body.len() + attribute_sizes.sum::<usize>()
 }
 
 fn is_sendable(text: &str) -> bool {

@@ -23,7 +23,7 @@ use crate::trace::TraceContext;
 
 /// How long the relay waits before it sends the messages of a new outbox item. The function that
 /// committed the item sends them itself, and the wait keeps both from doing so (O6).
-const RELAYED_AFTER: Duration = Duration::from_secs(60);
+const RELAYED_AFTER: Duration = Duration::from_mins(1);
 
 /// An outgoing message, as a `Row` stores it.
 ///
@@ -200,9 +200,9 @@ impl Routes {
 
     /// Checks that the outbox has a table other than the idempotency table, and that the address of
     /// each queue looks like a URL.
-    pub(crate) fn check(&self, table_of_records: Option<&str>) -> Result<(), String> {
+    pub(crate) fn check(&self, idempotency_table: Option<&str>) -> Result<(), String> {
         let is_same = |other: &str| table_name(other) == table_name(&self.table);
-        if self.table.trim().is_empty() || table_of_records.is_some_and(is_same) {
+        if self.table.trim().is_empty() || idempotency_table.is_some_and(is_same) {
             return Err(format!(
                 "the outbox can't use the table {:?}; give it a table of its own, with the partition key `id`",
                 self.table

@@ -82,8 +82,11 @@ impl<R> Transaction<R> {
     /// If the transaction is not [valid](Self::validate), or a body is not the JSON of a `T`.
     pub fn sent<T: DeserializeOwned>(&self, queue: &str) -> Result<Vec<T>, TransactionError> {
         self.validate()?;
-        let messages = self.messages.iter().filter(|one| one.queue == queue);
-        let bodies = messages.map(|one| serde_json::from_str(&one.message.body));
+        let messages = self
+            .messages
+            .iter()
+            .filter(|addressed| addressed.queue == queue);
+        let bodies = messages.map(|addressed| serde_json::from_str(&addressed.message.body));
         bodies.collect::<Result<_, _>>().map_err(|error| {
             let error = json::describe(&error);
             TransactionError::new(format!(

@@ -1,6 +1,5 @@
 //! The limits of SQS that both outgoing messages and dead letters have to keep.
 
-/// The most message attributes of one message.
 pub(crate) const MAX_ATTRIBUTES: usize = 10;
 
 /// Returns whether SQS takes this character in a body or an attribute. It takes those of XML.

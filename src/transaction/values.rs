@@ -26,8 +26,7 @@ const MAX_NESTING_IN_EXPRESSION: usize = MAX_NESTING + 1;
 /// which attribute is the sort key, so DynamoDB has to check that.
 const MAX_KEY_BYTES: usize = 2048;
 
-/// The most significant digits of a number.
-const MAX_DIGITS: usize = 38;
+const MAX_SIGNIFICANT_DIGITS: usize = 38;
 
 /// The range of numbers that DynamoDB can store. If a number other than zero is written as
 /// `0.digits * 10^p`, then `p` has to be in this range.
@@ -89,13 +88,13 @@ pub(crate) fn check_key_attribute(name: &str, value: &AttributeValue) -> Result<
     }
 }
 
-fn check(item: &Item, what: &str, nesting: usize) -> Result<(), String> {
+fn check(item: &Item, noun: &str, nesting: usize) -> Result<(), String> {
     for (name, value) in item {
         if name.is_empty() {
-            return Err(format!("an {what} has an empty name"));
+            return Err(format!("an {noun} has an empty name"));
         }
         if let Some(fault) = fault(value, nesting) {
-            return Err(format!("the {what} {name:?} {fault}"));
+            return Err(format!("the {noun} {name:?} {fault}"));
         }
     }
     Ok(())
@@ -146,7 +145,8 @@ fn set_fault<T: Hash + Eq>(members: impl ExactSizeIterator<Item = T>) -> Option<
 /// is found.
 pub(super) fn number_fault(number: &str) -> Option<&'static str> {
     // Most numbers are short and whole.
-    if (1..=MAX_DIGITS).contains(&number.len()) && number.bytes().all(|byte| byte.is_ascii_digit())
+    if (1..=MAX_SIGNIFICANT_DIGITS).contains(&number.len())
+        && number.bytes().all(|byte| byte.is_ascii_digit())
     {
         return None;
     }
@@ -155,7 +155,7 @@ pub(super) fn number_fault(number: &str) -> Option<&'static str> {
     };
     // Zero has no magnitude, so it passes here and DynamoDB judges its exponent.
     let (power, digits) = exact.magnitude()?;
-    if digits.len() > MAX_DIGITS {
+    if digits.len() > MAX_SIGNIFICANT_DIGITS {
         Some("is a number with more than 38 significant digits")
     } else if power > *POWERS.end() {
         Some("is too large a number: DynamoDB takes less than 1E126")
@@ -216,9 +216,9 @@ mod tests {
             ("1E-131", "too small"),
             ("0.01e-129", "too small"),
         ];
-        for (number, what) in refused {
+        for (number, expected) in refused {
             let fault = number_fault(number).unwrap_or_default();
-            assert!(fault.contains(what), "{number}: {fault}");
+            assert!(fault.contains(expected), "{number}: {fault}");
         }
     }
 }

@@ -27,8 +27,8 @@ pub(super) fn is_equal(one: &AttributeValue, other: &AttributeValue) -> bool {
 
 /// Returns whether two versions are equal, or are two spellings of one time.
 pub(super) fn is_same_version(one: &AttributeValue, other: &AttributeValue) -> bool {
-    let time_of = |value: &AttributeValue| time(value.as_s().ok()?);
-    is_equal(one, other) || time_of(one).is_some_and(|one| time_of(other) == Some(one))
+    let as_time = |value: &AttributeValue| time(value.as_s().ok()?);
+    is_equal(one, other) || as_time(one).is_some_and(|instant| as_time(other) == Some(instant))
 }
 
 /// Returns whether both values are times, and `ours` is not the earlier one.

@@ -59,7 +59,7 @@ pub struct Write {
     /// What a false condition means, if the handler has said so.
     mark: Option<Mark>,
     /// The primary key of a put, if the handler has named its attributes.
-    pub(crate) key_of_put: Option<Box<Item>>,
+    pub(crate) put_key: Option<Box<Item>>,
     /// The item that the `save` of a snapshot leaves, if its action is not a put.
     pub(crate) saved_item: Option<Box<Item>>,
     /// The amounts of an update that does nothing else and has no condition.
@@ -134,7 +134,8 @@ impl Write {
         else {
             return write;
         };
-        let (mut error, mut needs_stored_item) = (None, false);
+        let mut error = None;
+        let mut needs_stored_item = false;
         if let Some(Ok(condition)) = condition.map(parse_condition) {
             let checked = operands::check_condition(&condition.root, values);
             error = checked.err().map(|error| error.to_string());
@@ -156,7 +157,7 @@ impl Write {
         Self {
             action: action.into(),
             mark: None,
-            key_of_put: None,
+            put_key: None,
             saved_item: None,
             increments: None,
             is_outbox_row: false,
@@ -200,11 +201,9 @@ impl Write {
     /// older one would have written,** apart from what [`if_stale`](crate::Transaction::if_stale)
     /// repeats. Otherwise, see `docs/effects.md#if-messages-set-different-attributes`.
     ///
-    /// Only versions and tests of presence are proof. A version is an attribute that the guard orders
-    /// against the value that the write stores there, or a number that the guard expects and the write
-    /// replaces. If the guard is false only because of another part, such as `balance >= :n`, the
-    /// message fails with the reason `condition`. The manual has the rules in
-    /// `docs/effects.md#write-your-own-guard`.
+    /// Only versions and tests of presence are proof. If the guard is false only because of another
+    /// part, such as `balance >= :n`, the message fails with the reason `condition`.
+    /// `docs/effects.md#write-your-own-guard` has the rules, and says what counts as a version.
     ///
     /// Begin the condition with `attribute_not_exists(version) OR`, so that the first message can
     /// create the item.
@@ -407,7 +406,7 @@ impl Write {
         } else if let Some(check) = &action.condition_check {
             Some(&check.key)
         } else {
-            self.key_of_put.as_deref()
+            self.put_key.as_deref()
         }
     }
 
@@ -458,7 +457,6 @@ impl Write {
         }
     }
 
-    /// Returns the values that the action's expressions use.
     pub(crate) fn expression_values(&self) -> Option<&Item> {
         self.expressions().values
     }
@@ -493,14 +491,13 @@ pub(crate) fn describe_write(position: usize, writes: &[Write]) -> String {
     match writes.get(position) {
         Some(write) if write.is_outbox_row => format!("the row of the outbox ({write:?})"),
         Some(write) => {
-            let of_handler = writes.iter().filter(|write| !write.is_outbox_row).count();
-            format!("write {number} of {of_handler} ({write:?})")
+            let total = writes.iter().filter(|write| !write.is_outbox_row).count();
+            format!("write {number} of {total} ({write:?})")
         }
         None => format!("write {number}"),
     }
 }
 
-/// Describes the writes at these indexes, as [`describe_write`] does.
 pub(crate) fn describe_writes(positions: &[usize], writes: &[Write]) -> String {
     let names: Vec<String> = positions
         .iter()

@@ -79,11 +79,11 @@ impl ErrorPath<'_> {
     /// Returns whether a discarded error with this text means that a long number or binary data was
     /// lost.
     fn is_lost_by(&self, refusal: &str) -> bool {
-        let is_of_bytes = refuses_bytes(refusal);
+        let is_about_bytes = refuses_bytes(refusal);
         if self.has_long_number.get() {
-            is_of_bytes || refusal.ends_with("128 is not supported")
+            is_about_bytes || refusal.ends_with("128 is not supported")
         } else {
-            is_of_bytes && (refusal.ends_with("a sequence") || refusal.ends_with("JSON value"))
+            is_about_bytes && (refusal.ends_with("a sequence") || refusal.ends_with("JSON value"))
         }
     }
 
@@ -93,8 +93,8 @@ impl ErrorPath<'_> {
         let message = error.to_string();
         let mut candidates = self.as_bytes.take();
         candidates.retain(|(name, _)| self.current.get().is_none_or(|current| current == *name));
-        let is_of_bytes = refuses_bytes(&message) || message.contains("untagged enum");
-        if is_of_bytes && !candidates.is_empty() {
+        let is_about_bytes = refuses_bytes(&message) || message.contains("untagged enum");
+        if is_about_bytes && !candidates.is_empty() {
             let (names, advice): (BTreeSet<_>, BTreeSet<_>) = candidates.into_iter().unzip();
             let names = Vec::from_iter(names.iter().map(|name| format!("{name:?}")));
             let advice = Vec::from_iter(advice.iter().map(FieldAdvice::to_string));

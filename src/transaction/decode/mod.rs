@@ -32,7 +32,8 @@ pub(crate) fn decode<T: DeserializeOwned>(item: &Map) -> Result<T, String> {
 pub(crate) fn decode_with_skipped<T: DeserializeOwned>(
     item: &Map,
 ) -> Result<(T, Vec<&AttributeValue>), String> {
-    let (error_path, skipped) = (ErrorPath::default(), RefCell::default());
+    let error_path = ErrorPath::default();
+    let skipped = RefCell::default();
     let item = Reader {
         value: Value::Map(item),
         member: None,
@@ -211,9 +212,11 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
             Value::Null => visitor.visit_unit(),
             Value::Map(map) => self.map(map, None, visitor),
             Value::List(list) => self.list(list.iter().map(Value::from), visitor),
-            Value::Texts(set) => self.set(set.iter().map(|one| Value::Text(one)), visitor),
-            Value::Numbers(set) => self.set(set.iter().map(|one| Value::Number(one)), visitor),
-            Value::Blobs(set) => self.set(set.iter().map(|one| Value::Bytes(one)), visitor),
+            Value::Texts(set) => self.set(set.iter().map(|text| Value::Text(text)), visitor),
+            Value::Numbers(set) => {
+                self.set(set.iter().map(|number| Value::Number(number)), visitor)
+            }
+            Value::Blobs(set) => self.set(set.iter().map(|blob| Value::Bytes(blob)), visitor),
         }
     }
 

@@ -13,8 +13,7 @@ use super::tree::{Action, Condition, Operand, Operation, Predicate};
 use crate::transaction::item::Item;
 use crate::transaction::versions::compare;
 
-/// The most operands in the list after `IN`.
-const MAX_LIST_OPERANDS: usize = 100;
+const MAX_IN_LIST_OPERANDS: usize = 100;
 
 const TYPE_NAMES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L", "M"];
 
@@ -76,8 +75,8 @@ pub(in crate::transaction) fn check_actions<'a>(
 /// Returns whether the condition has a comparison with a number, or with a string that holds a
 /// number. To judge its failure, `failed_condition` then needs the stored item.
 pub(in crate::transaction) fn compares_amount(condition: &Condition<'_>, values: &Item) -> bool {
-    let mut compared = condition.comparisons();
-    compared.any(|one| one.right.value_in(values).and_then(amount).is_some())
+    let mut comparisons = condition.comparisons();
+    comparisons.any(|comparison| comparison.right.value_in(values).and_then(amount).is_some())
 }
 
 /// Returns the text of a number, or of a string that holds a number. Decimal types serialize as
@@ -92,7 +91,7 @@ pub(in crate::transaction) fn amount(value: &AttributeValue) -> Option<&str> {
 fn is_unpadded_decimal(text: &str) -> bool {
     let are_digits =
         |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let parts = text.strip_prefix('-').unwrap_or(text).split_once('.');
+    let parts = text.trim_prefix('-').split_once('.');
     parts.is_some_and(|(whole, fraction)| {
         let is_padded = whole.len() > 1 && whole.starts_with('0');
         are_digits(whole) && whole.len() < 10 && are_digits(fraction) && !is_padded
@@ -122,7 +121,9 @@ fn check_predicate<'a>(
                 _ => Ok(()),
             }
         }
-        Predicate::In(_, list) if list.len() > MAX_LIST_OPERANDS => Err(OperandError::ListTooLong),
+        Predicate::In(_, list) if list.len() > MAX_IN_LIST_OPERANDS => {
+            Err(OperandError::ListTooLong)
+        }
         Predicate::BeginsWith(whole, prefix) => {
             Wanted::Prefix.check_all("begins_with", [whole, prefix], values)
         }
@@ -209,7 +210,7 @@ impl Wanted {
     }
 
     /// Describes the wanted values, with advice for someone who has given `value` instead.
-    fn describe_mismatch(self, value: &AttributeValue) -> &'static str {
+    fn describe_with_advice(self, value: &AttributeValue) -> &'static str {
         use AttributeValue::{M, Null, S};
         match (self, value) {
             (Self::Ordered, Null(_)) => "a number, a string or bytes, and `None` is NULL",
@@ -249,7 +250,7 @@ impl fmt::Display for OperandError<'_> {
             } => write!(
                 f,
                 "the value {placeholder:?} has the wrong type: `{operator}` takes {}",
-                wanted.describe_mismatch(value)
+                wanted.describe_with_advice(value)
             ),
             Self::DecimalInString {
                 placeholder,
@@ -264,7 +265,7 @@ impl fmt::Display for OperandError<'_> {
             Self::WrongBounds => {
                 f.write_str("`BETWEEN` takes two bounds of one type, the lower one first")
             }
-            Self::ListTooLong => write!(f, "`IN` takes at most {MAX_LIST_OPERANDS} values"),
+            Self::ListTooLong => write!(f, "`IN` takes at most {MAX_IN_LIST_OPERANDS} values"),
             Self::NestedListAppend => f.write_str(
                 "DynamoDB refuses `list_append` inside another function or a sum; join your new \
                  elements into one value, and append that",

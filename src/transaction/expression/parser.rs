@@ -33,7 +33,6 @@ use super::tree::{
 
 type Parsed<'a, T> = Result<T, SyntaxError<'a>>;
 
-/// Parses a condition.
 pub fn parse_condition(text: &str) -> Parsed<'_, ConditionExpression<'_>> {
     let mut parser = Parser::new(text, Language::Condition)?;
     let whole = parser.disjunction()?;
@@ -193,7 +192,8 @@ impl<'a> Parser<'a> {
             }
             TokenKind::Keyword(Keyword::Between) => {
                 self.advance();
-                let (operand, low) = (left.into_operand()?, self.operand()?);
+                let operand = left.into_operand()?;
+                let low = self.operand()?;
                 self.require(TokenKind::Keyword(Keyword::And), SyntaxError::OneBound)?;
                 let high = self.operand()?;
                 Predicate::Between { operand, low, high }
@@ -427,7 +427,7 @@ impl<'a> Parser<'a> {
             (TokenKind::Unknown, "[") => SyntaxError::MalformedIndex,
             (TokenKind::Unknown, "==") => SyntaxError::DoubleEquals,
             (TokenKind::Unknown, text @ ("!" | "&" | "|")) if is_condition => {
-                SyntaxError::OperatorOfRust(text)
+                SyntaxError::RustOperator(text)
             }
             (TokenKind::Unknown, text) => SyntaxError::UnknownCharacter(text),
             _ => otherwise,
@@ -459,10 +459,12 @@ fn apply<'a>(function: Function, operands: Vec<Operand<'a>>) -> Parsed<'a, Part<
         (Function::AttributeNotExists, Operand::Path(path), None) => {
             Predicate::AttributeNotExists(path).into()
         }
-        (Function::AttributeType, of, Some(name)) => Predicate::AttributeType(of, name).into(),
+        (Function::AttributeType, operand, Some(name)) => {
+            Predicate::AttributeType(operand, name).into()
+        }
         (Function::BeginsWith, whole, Some(prefix)) => Predicate::BeginsWith(whole, prefix).into(),
         (Function::Contains, whole, Some(part)) => Predicate::Contains(whole, part).into(),
-        (Function::Size, of, None) => Part::Operand(Operand::Size(Box::new(of))),
+        (Function::Size, operand, None) => Part::Operand(Operand::Size(Box::new(operand))),
         (Function::IfNotExists, Operand::Path(path), Some(default)) => {
             Part::Operand(Operand::IfNotExists(path, Box::new(default)))
         }

@@ -18,7 +18,7 @@ pub enum SyntaxError<'a> {
     Number,
     EmptyPlaceholder,
     DoubleEquals,
-    OperatorOfRust(&'a str),
+    RustOperator(&'a str),
 
     DotWithoutName,
     ValueInPath,
@@ -69,7 +69,7 @@ impl fmt::Display for SyntaxError<'_> {
                 f.write_str("has a `:` or `#` without a name after it; write `:n` or `#n`")
             }
             Self::DoubleEquals => f.write_str("has `==` in it; write `=`"),
-            Self::OperatorOfRust(character) => write!(
+            Self::RustOperator(character) => write!(
                 f,
                 "has a {character:?} in it; DynamoDB writes `<>`, `NOT`, `AND` and `OR`; {AS_A_NAME}"
             ),

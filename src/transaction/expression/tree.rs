@@ -44,7 +44,8 @@ impl<'a> Condition<'a> {
 
     /// Returns all predicates from left to right, including those under a `NOT`.
     pub fn predicates(&self) -> impl Iterator<Item = &Predicate<'a>> {
-        let (mut next, mut later) = (Some(self), Vec::new());
+        let mut next = Some(self);
+        let mut later = Vec::new();
         std::iter::from_fn(move || {
             loop {
                 match next.take().or_else(|| later.pop())? {
@@ -83,7 +84,7 @@ impl Predicate<'_> {
     /// Returns the comparisons that this predicate makes. `:n < a` gives `a > :n`, with the value on
     /// the right, and `a BETWEEN :x AND :y` gives `a >= :x` and `a <= :y`.
     pub fn comparisons(&self) -> impl Iterator<Item = Comparison<'_>> {
-        let of = |left, comparator, right| {
+        let comparison = |left, comparator, right| {
             Some(Comparison {
                 left,
                 comparator,
@@ -92,12 +93,12 @@ impl Predicate<'_> {
         };
         let both = match self {
             Self::Compare(value @ Operand::Value(_), comparator, other) => {
-                [of(other, comparator.flipped(), value), None]
+                [comparison(other, comparator.flipped(), value), None]
             }
-            Self::Compare(left, comparator, right) => [of(left, *comparator, right), None],
+            Self::Compare(left, comparator, right) => [comparison(left, *comparator, right), None],
             Self::Between { operand, low, high } => [
-                of(operand, Comparator::GreaterOrEqual, low),
-                of(operand, Comparator::LessOrEqual, high),
+                comparison(operand, Comparator::GreaterOrEqual, low),
+                comparison(operand, Comparator::LessOrEqual, high),
             ],
             _ => [None, None],
         };
@@ -265,7 +266,6 @@ pub enum Function {
 }
 
 impl Function {
-    /// Returns the functions that DynamoDB allows in this kind of expression.
     pub fn available_in(language: Language) -> &'static [Self] {
         match language {
             Language::Condition => &[

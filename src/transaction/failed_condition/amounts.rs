@@ -17,9 +17,10 @@ impl Compared<'_> {
     /// Returns whether the comparison is certainly false, both as DynamoDB compares the values and
     /// by their meaning as numbers or times.
     fn fails_rightly(&self) -> bool {
-        let (Some(stored), ours) = (self.stored, self.ours) else {
+        let Some(stored) = self.stored else {
             return false;
         };
+        let ours = self.ours;
         if stored.is_bool() && ours.is_bool() {
             return match self.comparator {
                 Comparator::Equal => stored != ours,
@@ -36,9 +37,10 @@ impl Compared<'_> {
     /// Returns whether the comparison would be true for two numbers, and fails only because one or
     /// both are held as strings. For example, DynamoDB finds `"10" >= "9"` false.
     fn fails_as_text(&self) -> bool {
-        let (Some(stored), ours) = (self.stored, self.ours) else {
+        let Some(stored) = self.stored else {
             return false;
         };
+        let ours = self.ours;
         let (Some(one), Some(other)) = (amount(stored), amount(ours)) else {
             return false;
         };
@@ -70,17 +72,19 @@ impl<'a> FalseCondition<'a> {
     pub(super) fn amount_doubt(&self) -> Option<Doubt> {
         let mut mistakes = self.compared().filter(Compared::fails_as_text);
         mistakes
-            .any(|one| self.may_be_to_blame(&one))
+            .any(|mistake| self.may_be_to_blame(&mistake))
             .then_some(Doubt::AmountAsText)
     }
 
     /// Returns a doubt if `<`, `>` or `BETWEEN` has met two values that it can't order as they are
     /// meant, such as a number and a timestamp.
     pub(super) fn order_doubt(&self) -> Option<Doubt> {
-        let orderings = self.compared().filter(|one| one.comparator.is_ordering());
+        let orderings = self
+            .compared()
+            .filter(|compared| compared.comparator.is_ordering());
         orderings
-            .filter(|one| self.may_be_to_blame(one))
-            .find_map(|one| one.order_doubt())
+            .filter(|compared| self.may_be_to_blame(compared))
+            .find_map(|compared| compared.order_doubt())
     }
 
     fn may_be_to_blame(&self, mistake: &Compared<'_>) -> bool {
@@ -90,8 +94,9 @@ impl<'a> FalseCondition<'a> {
     /// Returns whether the condition compares the attribute at `path` with both a number and a
     /// string. Its author then expects either type, so a mismatch of types is not a mistake.
     fn tries_both_types(&self, path: &[Segment<'_>]) -> bool {
-        let of_path = || self.compared().filter(|one| one.path == path);
-        of_path().any(|one| one.ours.is_n()) && of_path().any(|one| one.ours.is_s())
+        let at_path = || self.compared().filter(|compared| compared.path == path);
+        at_path().any(|compared| compared.ours.is_n())
+            && at_path().any(|compared| compared.ours.is_s())
     }
 
     /// Returns whether this part of the condition is certainly false, even if each comparison with

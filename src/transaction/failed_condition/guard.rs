@@ -48,12 +48,15 @@ impl<'f, 'a> Guard<'f, 'a> {
     pub(super) fn analyze(failed: &'f FalseCondition<'a>) -> Option<Self> {
         let stored = failed
             .compared()
-            .filter_map(|one| failed.stored_version(one));
+            .filter_map(|compared| failed.stored_version(compared));
         let mut versions = Vec::from_iter(stored);
         if versions.is_empty() {
-            let upper_bounds = failed
-                .compared()
-                .filter(|one| matches!(one.comparator, Comparator::Less | Comparator::LessOrEqual));
+            let upper_bounds = failed.compared().filter(|compared| {
+                matches!(
+                    compared.comparator,
+                    Comparator::Less | Comparator::LessOrEqual
+                )
+            });
             versions.extend(upper_bounds.map(|compared| {
                 // A counter that has reached its limit, as in `n < :most` with `ADD n :one`, is no tie.
                 let is_counter = matches!(failed.written(&compared.path), Written::Increment(_));
@@ -91,7 +94,7 @@ impl<'f, 'a> Guard<'f, 'a> {
             Predicate::AttributeNotExists(path) => not(is_present(path)),
             Predicate::Compare(..) | Predicate::Between { .. } => {
                 let comparisons = predicate.comparisons();
-                all(comparisons.map(|one| holds(&self.failed.identify(one)?)))
+                all(comparisons.map(|comparison| holds(&self.failed.identify(comparison)?)))
             }
             _ => None,
         };
@@ -109,7 +112,8 @@ impl<'f, 'a> Guard<'f, 'a> {
 
     /// Returns what a comparison proves, which is nothing unless it is one of a version.
     fn judge(&self, compared: &Compared<'a>) -> Option<bool> {
-        let (version, stored) = (self.find_version(compared)?, compared.stored?);
+        let version = self.find_version(compared)?;
+        let stored = compared.stored?;
         if version.is_expected() {
             return version.is_reached().then_some(false);
         }
@@ -140,8 +144,8 @@ impl<'f, 'a> Guard<'f, 'a> {
             let order = compared
                 .stored
                 .and_then(|stored| compare(stored, compared.ours));
-            let of_other_types = compared.comparator == Comparator::NotEqual;
-            Some(order.map_or(of_other_types, |order| compared.comparator.holds(order)))
+            let holds_across_types = compared.comparator == Comparator::NotEqual;
+            Some(order.map_or(holds_across_types, |order| compared.comparator.holds(order)))
         };
         if !self.is_false(is_present, as_dynamodb) {
             // The other parts of `put_if_newer` test how the stored version is written.

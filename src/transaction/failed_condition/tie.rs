@@ -53,11 +53,14 @@ fn changes(ours: Option<&AttributeValue>, stored: Option<&AttributeValue>) -> bo
         [Some(M(ours)), Some(M(stored))] => changes_a_member(ours, stored),
         [Some(L(ours)), Some(L(stored))] => {
             let mut pairs = ours.iter().zip(stored);
-            ours.len() != stored.len() || pairs.any(|(one, other)| changes(Some(one), Some(other)))
+            ours.len() != stored.len()
+                || pairs.any(|(ours, stored)| changes(Some(ours), Some(stored)))
         }
         [Some(Ss(ours)), Some(Ss(stored))] => sets_differ(ours, stored, String::as_str),
-        [Some(Ns(ours)), Some(Ns(stored))] => sets_differ(ours, stored, |one| json::decimal(one)),
-        [Some(Bs(ours)), Some(Bs(stored))] => sets_differ(ours, stored, |one| one.as_ref()),
+        [Some(Ns(ours)), Some(Ns(stored))] => {
+            sets_differ(ours, stored, |number| json::decimal(number))
+        }
+        [Some(Bs(ours)), Some(Bs(stored))] => sets_differ(ours, stored, |blob| blob.as_ref()),
         [Some(ours), Some(stored)] => {
             !is_equal(ours, stored) && !is_same_or_later_time(ours, stored)
         }

@@ -28,7 +28,7 @@ pub(super) fn check<'a>(actions: &[Action<'a>], update: &'a Update) -> Result<()
         if inner.starts_with(outer) {
             return Err(Mistake::ChangesTwice([one, other]));
         }
-        let first_difference = outer.iter().zip(inner).find(|(one, other)| one != other);
+        let first_difference = outer.iter().zip(inner).find(|(left, right)| left != right);
         if let Some((Segment::Name(_), Segment::Index(_))) = first_difference {
             return Err(Mistake::MapAndList([one, other]));
         }

@@ -49,7 +49,9 @@ impl BareWords {
             };
             for other in others {
                 check_distinct(first, other, text)?;
-                if let Some(word) = bare_word(other).filter(|_| tests_for_a_value(predicate)) {
+                if let Some(word) = bare_word(other)
+                    && tests_for_a_value(predicate)
+                {
                     return Err(Mistake::BareWord { text, word });
                 }
                 self.check_value(other, text)?;
@@ -137,7 +139,8 @@ fn is_constant(word: &str) -> bool {
 fn resembles_value(word: &str) -> bool {
     // Names such as `PK`, `GSI_SK` and `GSISK` are common for key attributes.
     let index = word.strip_suffix("PK").or(word.strip_suffix("SK"));
-    let is_key = index.is_some_and(|of| of.is_empty() || of.ends_with('_') || of.ends_with("SI"));
+    let is_key = index
+        .is_some_and(|index| index.is_empty() || index.ends_with('_') || index.ends_with("SI"));
     matches!(word, "None" | "nil" | "undefined")
         || (!is_key && word.chars().all(|c| c.is_uppercase() || c == '_'))
 }

@@ -52,7 +52,8 @@ impl Update {
         let can_be_summed =
             self.conditions.is_empty() && self.clauses.iter().all(|(_, texts)| texts.is_empty());
         for (number, (attribute, amount)) in increments.iter().enumerate() {
-            let (name, value) = (format!("#increment{number}"), format!(":increment{number}"));
+            let name = format!("#increment{number}");
+            let value = format!(":increment{number}");
             self = self
                 .add(format!("{name} {value}"))
                 .name(name, attribute)

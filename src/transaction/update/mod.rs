@@ -219,7 +219,8 @@ impl Update {
     ///     .name("#note", "gift-note");
     /// ```
     pub fn name(mut self, placeholder: impl Into<String>, name: impl Into<String>) -> Self {
-        let (placeholder, name) = (placeholder.into(), name.into());
+        let placeholder = placeholder.into();
+        let name = name.into();
         if !placeholder.starts_with('#') {
             self.fail(|| unmarked("name", '#', &placeholder));
         }
@@ -307,16 +308,16 @@ impl Update {
     /// Returns an error text for the first placeholder that is used but not defined, or defined but
     /// not used.
     fn misused(&self, used: &Placeholders) -> Option<String> {
-        let given = |map: &BTreeSet<&str>, what: &str, used: &BTreeSet<String>| {
+        let given = |map: &BTreeSet<&str>, noun: &str, used: &BTreeSet<String>| {
             if let Some(missing) = used.iter().find(|used| !map.contains(used.as_str())) {
-                let sample = if what == "value" { "…" } else { "\"…\"" };
+                let sample = if noun == "value" { "…" } else { "\"…\"" };
                 return Some(format!(
-                    "the {what} {missing:?} is not defined; add `.{what}({missing:?}, {sample})`"
+                    "the {noun} {missing:?} is not defined; add `.{noun}({missing:?}, {sample})`"
                 ));
             }
             let unused = map.iter().find(|given| !used.contains(**given))?;
             Some(format!(
-                "no clause uses the {what} {unused:?}, which DynamoDB refuses; use it or remove it"
+                "no clause uses the {noun} {unused:?}, which DynamoDB refuses; use it or remove it"
             ))
         };
         let values = self.values.keys().map(String::as_str).collect();

@@ -8,7 +8,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// The most characters of an attribute name that are copied into its placeholder. DynamoDB limits a
 /// placeholder to 255 bytes, and a name may be longer.
-const MAX_COPIED: usize = 200;
+const MAX_COPIED_CHARS: usize = 200;
 
 /// The placeholders of one update: those that the user has defined, and those that were generated
 /// for attribute names.
@@ -70,7 +70,7 @@ impl Placeholders {
         let plain: String = name
             .chars()
             .filter(|c| is_plain(*c))
-            .take(MAX_COPIED)
+            .take(MAX_COPIED_CHARS)
             .collect();
         let mut placeholder = format!("#{plain}");
         // A name without any ASCII letter, digit or `_` gets a number. Otherwise many such names
