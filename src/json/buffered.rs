@@ -100,11 +100,11 @@ fn is_quoted(value: &Start<'_>, complaint: &str) -> bool {
 /// the complaint about that value goes away when the member gets another name. A map either fails
 /// as before, or refuses the new name as a key.
 fn is_field<T: DeserializeOwned>(text: &str, name: &str) -> bool {
-    let start = name.as_ptr().addr().wrapping_sub(text.as_ptr().addr());
-    let Some((before, rest)) = text.split_at_checked(start) else {
+    let Some(place) = text.substr_range(name) else {
         return false;
     };
-    let after = rest.get(name.len()..).unwrap_or_default();
+    let before = text.get(..place.start).unwrap_or_default();
+    let after = text.get(place.end..).unwrap_or_default();
     let hidden = format!("{before}{}{after}", "?".repeat(name.len()));
     let error = super::from_str::<T>(&hidden).err();
     error.is_none_or(|error| is_about_a_name(&error.to_string()))

@@ -54,7 +54,7 @@ fn write(
             let start = form.len();
             while walk.has_element() {
                 form.push_str(if form.len() == start { "" } else { "," });
-                if walk.skips_any(left_out) {
+                if walk.skip_if_among(left_out) {
                     form.push_str("null");
                 } else {
                     write(walk, left_out, form)?;
@@ -91,7 +91,7 @@ fn write_members(
     let start = form.len();
     let mut members = Vec::new();
     while let Some(name) = walk.name()? {
-        if walk.skips_any(left_out) {
+        if walk.skip_if_among(left_out) {
             continue;
         }
         form.push_str(if members.is_empty() { "" } else { "," });
@@ -183,7 +183,8 @@ mod tests {
             let level = format!("{{\"k\":[{}0],\"n\":", "12.50,\"\\n\",".repeat(700));
             level.repeat(depth) + "0" + &"}".repeat(depth)
         };
-        let (shallow, deep) = (work(&wide(1)), work(&wide(120)));
+        let shallow = work(&wide(1));
+        let deep = work(&wide(120));
         assert!(deep < shallow * 1.1, "{shallow} {deep}");
     }
 

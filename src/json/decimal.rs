@@ -27,7 +27,8 @@ pub(crate) fn decimal(text: &str) -> String {
 
 /// Compares the exact values of two numbers; `None` if a text is not a number.
 pub(crate) fn compare_numbers(one: &str, other: &str) -> Option<Ordering> {
-    let (one, other) = (Exact::parse(one)?, Exact::parse(other)?);
+    let one = Exact::parse(one)?;
+    let other = Exact::parse(other)?;
     let magnitudes = one.magnitude().cmp(&other.magnitude());
     let is_below_zero = |number: &Exact<'_>| number.is_negative && number.magnitude().is_some();
     Some(match (is_below_zero(&one), is_below_zero(&other)) {
@@ -40,7 +41,8 @@ pub(crate) fn compare_numbers(one: &str, other: &str) -> Option<Ordering> {
 /// Returns the exact sum of two numbers. Returns `None` if a text is not a number, or if the sum
 /// needs more digits than 128 bits hold, which is at least 38.
 pub(crate) fn sum(one: &str, other: &str) -> Option<String> {
-    let (one, other) = (Exact::parse(one)?, Exact::parse(other)?);
+    let one = Exact::parse(one)?;
+    let other = Exact::parse(other)?;
     let scale = one.scale.min(other.scale);
     let sum = one.in_units(scale)?.checked_add(other.in_units(scale)?)?;
     Some(decimal(&format!("{sum}e{scale}")))
@@ -71,7 +73,7 @@ impl<'a> Exact<'a> {
         let (is_negative, unsigned) = match text.strip_prefix('-') {
             Some(rest) => (true, rest),
             // JSON has no such sign, but anyone can write message attributes.
-            None => (false, text.strip_prefix('+').unwrap_or(text)),
+            None => (false, text.trim_prefix('+')),
         };
         let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
             Some((mantissa, exponent)) => (mantissa, exponent.parse::<i64>().ok()?),
@@ -126,7 +128,8 @@ impl<'a> Exact<'a> {
     /// Writes the number without an exponent, as in `12.5`, unless that would take more than
     /// `MAX_ZEROS` added zeros.
     fn plain(&self) -> String {
-        let (sign, digits) = (self.sign(), &*self.digits);
+        let sign = self.sign();
+        let digits = &*self.digits;
         if digits.is_empty() {
             return "0".to_owned();
         }
@@ -175,8 +178,8 @@ pub(crate) fn exact_float(number: &str) -> Option<f64> {
     let exact = decimal(number);
     // A float can have two equally short texts. `Display` writes the greater one, while
     // `serde_json`, Python and JavaScript write the one with an even last digit. Accept both.
-    let is_of_json = || serde_json::to_string(&float).is_ok_and(|text| decimal(&text) == exact);
-    (float.to_string() == exact || is_of_json()).then_some(float)
+    let matches_json = || serde_json::to_string(&float).is_ok_and(|text| decimal(&text) == exact);
+    (float.to_string() == exact || matches_json()).then_some(float)
 }
 
 #[cfg(test)]

@@ -47,11 +47,11 @@ const OTHER: &str = "a value does not fit the type";
 pub(crate) fn describe(error: &serde_json::Error) -> String {
     let full = error.to_string();
     let place = format!(" at line {} column {}", error.line(), error.column());
-    let message = full.strip_suffix(&place).unwrap_or(&full);
+    let message = full.trim_suffix(place.as_str());
     if own_errors::ALL.contains(&message) {
         return message.to_owned();
     }
-    let told = if !error.is_data() {
+    let description = if !error.is_data() {
         // Syntax and end-of-input errors name no values.
         message.to_owned()
     } else if message.starts_with("missing field `") || message.starts_with("duplicate field `") {
@@ -78,9 +78,9 @@ pub(crate) fn describe(error: &serde_json::Error) -> String {
         OTHER.to_owned()
     };
     if error.line() == 0 {
-        told
+        description
     } else {
-        told + &place
+        description + &place
     }
 }
 
@@ -90,15 +90,15 @@ mod tests {
 
     #[test]
     fn text_that_a_deserializer_has_appended_is_left_out() {
-        for told in ["missing field `cvc`", "invalid type: null, expected u16"] {
+        for description in ["missing field `cvc`", "invalid type: null, expected u16"] {
             for input in [
                 " at line 1 column 2 in 4111",
                 " in 4111",
                 ": 4111",
                 "{\"card\":4111}",
             ] {
-                let text = format!("{told}{input}");
-                assert_eq!(describe(&serde::de::Error::custom(text)), told);
+                let text = format!("{description}{input}");
+                assert_eq!(describe(&serde::de::Error::custom(text)), description);
             }
         }
     }
@@ -117,9 +117,9 @@ mod tests {
             number: u64,
         }
         let describe = |text| describe(&serde_json::from_str::<Card>(text).unwrap_err());
-        let told = describe(r#"{"number":"4111, expected 1111"}"#);
+        let description = describe(r#"{"number":"4111, expected 1111"}"#);
         assert_eq!(
-            told,
+            description,
             "invalid type: string, expected u64 at line 1 column 31"
         );
         assert!(

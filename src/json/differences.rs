@@ -50,7 +50,7 @@ fn are_equal_scalars(one: &Node<'_>, other: &Node<'_>) -> bool {
         }
         (Node::Text(one), Node::Text(other)) => {
             one == other
-                || content(one).is_ok_and(|one| content(other).is_ok_and(|other| one == other))
+                || content(one).is_ok_and(|left| content(other).is_ok_and(|right| left == right))
         }
         _ => false,
     }

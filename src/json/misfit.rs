@@ -39,7 +39,10 @@ pub(crate) fn describe_misfit<T: DeserializeOwned>(
     });
     match found {
         // serde's path ends at an enum, so the type that it has seen fail is not the member's.
-        Some(found) if found.len() > path.len() => (path, failed_type) = (found, None),
+        Some(found) if found.len() > path.len() => {
+            path = found;
+            failed_type = None;
+        }
         Some(found) if found.len() == path.len() && path.iter().any(|part| part == "*") => {
             path = found;
         }
@@ -47,7 +50,7 @@ pub(crate) fn describe_misfit<T: DeserializeOwned>(
     }
     let path: String = path.iter().flat_map(|part| ["/", part]).collect();
     let is_tag = failed_type.is_some_and(|name| name.ends_with("::__Field"));
-    if let Some(expected) = fault.strip_prefix("unknown variant, ").filter(|_| is_tag) {
+    if is_tag && let Some(expected) = fault.strip_prefix("unknown variant, ") {
         return format!(
             "the type in the field {path} is unknown: {expected}. Add a variant for that type, or \
              keep such messages from reaching the handler"

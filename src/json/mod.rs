@@ -81,5 +81,5 @@ pub(crate) fn scalar(value: Raw<'_>) -> Result<Scalar, serde_json::Error> {
 /// `canonical` must not skip the mark, because the fingerprints that are already stored for such
 /// bodies were computed from their raw bytes.
 pub(crate) fn without_bom(text: &str) -> &str {
-    text.strip_prefix("\u{feff}").unwrap_or(text)
+    text.trim_prefix("\u{feff}")
 }

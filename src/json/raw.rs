@@ -68,7 +68,8 @@ impl<'a> Raw<'a> {
     /// Counts this value and all values in it, at any depth.
     #[cfg(feature = "jmespath")]
     pub(crate) fn count_values(self) -> usize {
-        let (mut rest, mut count) = (self.json, 0);
+        let mut rest = self.json;
+        let mut count = 0;
         while let Some(first) = rest.bytes().next() {
             let length = match first {
                 b'{' | b'[' | b'}' | b']' | b',' | b':' | ..=b' ' => 1,
@@ -101,7 +102,10 @@ impl<'a> Raw<'a> {
         let mut found = [None; N];
         for (name, value) in self.members()? {
             let name = name?;
-            if let Some((_, slot)) = names.iter().zip(&mut found).find(|(one, _)| **one == name)
+            if let Some((_, slot)) = names
+                .iter()
+                .zip(&mut found)
+                .find(|(wanted, _)| **wanted == name)
                 && slot.replace(value).is_some()
             {
                 return None;
@@ -176,7 +180,8 @@ fn find_string_end(json: &[u8], mut at: usize) -> Option<usize> {
 
 /// Returns the position after the object or array that `json` starts with.
 fn find_container_end(json: &[u8]) -> Option<usize> {
-    let (mut at, mut depth) = (1, 1_usize);
+    let mut at = 1;
+    let mut depth = 1_usize;
     while depth > 0 {
         let byte = json.get(at)?;
         at += 1;

@@ -25,7 +25,6 @@ impl RawBuf {
         Self("null".into())
     }
 
-    /// Writes a value as JSON.
     #[cfg(feature = "sqs")]
     pub(crate) fn from_value(value: &impl Serialize) -> Result<Self, serde_json::Error> {
         serde_json::to_string(value).map(|json| Self(json.into()))

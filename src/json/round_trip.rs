@@ -33,13 +33,13 @@ pub(crate) fn reads_back<T: Serialize>(value: &T, json: &str, read: &T) -> bool 
     {
         return false;
     }
-    let meaning_of = |json: &str| Node::read(json).ok().map(meaning);
+    let read_meaning = |json: &str| Node::read(json).ok().map(meaning);
     let Ok(again) = serde_json::to_string(read) else {
         return false;
     };
     // A type that writes another text each time, as one that encrypts, can't be compared.
     again == json
-        || meaning_of(&again) == meaning_of(json)
+        || read_meaning(&again) == read_meaning(json)
         || serde_json::to_string(read).is_ok_and(|third| third != again)
 }
 

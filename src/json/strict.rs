@@ -367,8 +367,8 @@ mod tests {
     fn refuses<T: for<'de> Deserialize<'de> + Debug>(text: &str) {
         // `serde_json` alone accepts it.
         serde_json::from_str::<T>(text).unwrap();
-        let told = from_str::<T>(text).unwrap_err().to_string();
-        assert!(told.contains("invalid type: a JSON array"), "{told}");
+        let error = from_str::<T>(text).unwrap_err().to_string();
+        assert!(error.contains("invalid type: a JSON array"), "{error}");
     }
 
     #[track_caller]

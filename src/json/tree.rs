@@ -19,7 +19,6 @@ pub(crate) enum Node<'a> {
 }
 
 impl<'a> Node<'a> {
-    /// Reads JSON text.
     pub(crate) fn read(text: &'a str) -> Result<Self, serde_json::Error> {
         Self::read_next(&mut Walk::new(text)?)
     }

@@ -74,7 +74,7 @@ impl<'a> Walk<'a> {
 
     /// Moves past the next value if it is one of these slices of the text, which are sorted by their
     /// positions. Returns whether it was.
-    pub(super) fn skips_any(&mut self, values: &[&str]) -> bool {
+    pub(super) fn skip_if_among(&mut self, values: &[&str]) -> bool {
         if values.is_empty() {
             return false;
         }
