@@ -64,7 +64,7 @@ impl Envelope {
     /// Fails if there is an envelope, because the default key does not fit one: SNS and EventBridge
     /// can deliver a message twice, and each delivery is a new SQS message with its own id.
     pub(crate) fn check_default_key(self) -> Result<(), Error> {
-        let of_envelope = match self {
+        let envelope_advice = match self {
             Self::None => return Ok(()),
             Self::Sns => {
                 " If the message has none, use the envelope's id, `Key::sns_message_id()`."
@@ -80,7 +80,7 @@ impl Envelope {
             format!(
                 "the service has an envelope but no key, so nothing was run: a second delivery by \
                  SNS or EventBridge has a new SQS message id, and would take effect again. Pass the \
-                 producer's id to `key`, as in `Key::body(\"/payment_id\")`.{of_envelope} Pass \
+                 producer's id to `key`, as in `Key::body(\"/payment_id\")`.{envelope_advice} Pass \
                  `Key::message_id()` if the function is already deployed, or receives from an \
                  outbox. More: docs/keys.md#messages-from-sns-and-eventbridge"
             ),
@@ -203,7 +203,8 @@ fn unwrap_event_bridge(delivery: &mut Delivery) -> bool {
     let scheduled = event.scheduler_object();
     let was_text = scheduled.is_some();
     let detail = scheduled.unwrap_or_else(|| event.detail.get().to_owned());
-    let (id, detail_type) = (event.id.id(), event.detail_type);
+    let id = event.id.id();
+    let detail_type = event.detail_type;
     let fields = delivery.fields_mut();
     fields.was_text = was_text;
     fields.event_bridge_id = id;
@@ -270,7 +271,7 @@ fn sns_attribute(attribute: Raw<'_>) -> Attribute {
 struct Event<'a> {
     id: Raw<'a>,
     detail_type: String,
-    is_of_scheduler: bool,
+    is_from_scheduler: bool,
     detail: Raw<'a>,
 }
 
@@ -281,7 +282,7 @@ impl<'a> Event<'a> {
         Some(Self {
             detail_type: kind?.text()?.into_owned(),
             id: id.filter(|id| id.text().is_some())?,
-            is_of_scheduler: source?.text()? == "aws.scheduler",
+            is_from_scheduler: source?.text()? == "aws.scheduler",
             detail: detail?,
         })
     }
@@ -289,7 +290,7 @@ impl<'a> Event<'a> {
     /// Returns the object that EventBridge Scheduler has put into `detail` as text.
     fn scheduler_object(&self) -> Option<String> {
         let detail = self.detail.string()?;
-        (self.is_of_scheduler && object(&detail).is_some()).then_some(detail)
+        (self.is_from_scheduler && object(&detail).is_some()).then_some(detail)
     }
 }
 

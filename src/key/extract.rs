@@ -60,14 +60,14 @@ impl Key {
 /// Returns the error for a value that exists but can't be a key, such as an object. This is never a
 /// missing key: with `MissingKey::RunUnprotected`, a pointer to an object would otherwise turn
 /// protection off for the whole queue.
-pub(super) fn unusable(what: String) -> Error {
-    unusable_because(&what, FIX)
+pub(super) fn unusable(fault: String) -> Error {
+    unusable_because(&fault, FIX)
 }
 
-fn unusable_because(what: &str, advice: &str) -> Error {
+fn unusable_because(fault: &str, advice: &str) -> Error {
     Error::new(
         ErrorKind::InvalidKey,
-        format!("no idempotency key: {what}; {advice}"),
+        format!("no idempotency key: {fault}; {advice}"),
     )
 }
 
@@ -109,13 +109,13 @@ pub(super) fn find_in_body<'d>(
     pointer: &Pointer,
 ) -> Result<Option<(Raw<'d>, Scalar)>, Error> {
     let unreadable = |error: serde_json::Error| {
-        let what = format!(
+        let fault = format!(
             "the body is not JSON, so {pointer} finds nothing in it ({})",
             json::describe(&error)
         );
         let advice = "if your decoder reads another format, take the key from the \
                       decoded body with `key_by`; otherwise fix the producer";
-        unusable_because(&what, advice)
+        unusable_because(&fault, advice)
     };
     let Some(value) = json::find(delivery.body(), pointer).map_err(unreadable)? else {
         return Ok(None);

@@ -123,7 +123,9 @@ fn read_ends<'a>(
 ) -> Result<Rcvar, &'static str> {
     let index = |step: &Rcvar| Some(step.as_number()? as isize);
     let indexes = paths.iter().filter_map(|path| index(path.first()?));
-    let (lowest, highest) = indexes.fold((0, -1), |(low, high), one| (one.min(low), one.max(high)));
+    let (lowest, highest) = indexes.fold((0, -1), |(low, high), index| {
+        (index.min(low), index.max(high))
+    });
     let length = elements.clone().count().cast_signed();
     let mut kept = Vec::new();
     for (at, element) in (0..).zip(elements) {
@@ -131,7 +133,7 @@ fn read_ends<'a>(
             continue;
         }
         let below = after(paths, |step| {
-            index(step).is_some_and(|one| one == at || one == at - length)
+            index(step).is_some_and(|wanted| wanted == at || wanted == at - length)
         });
         kept.push(if below.is_empty() {
             Variable::Null.into()

@@ -165,7 +165,7 @@ fn what_can_not_be_a_key_is_not_a_missing_key() {
 
 #[test]
 fn a_wrong_expression_is_refused_when_it_is_built() {
-    for (expression, told) in [
+    for (expression, expected) in [
         ("powertools_json(body", "column 21"),
         ("", "column 1"),
         ("body.id ==", "column"),
@@ -178,7 +178,7 @@ fn a_wrong_expression_is_refused_when_it_is_built() {
     ] {
         let error = Key::jmespath(expression).unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Configuration, "{expression}");
-        assert!(error.to_string().contains(told), "{error}");
+        assert!(error.to_string().contains(expected), "{error}");
     }
 }
 
@@ -197,7 +197,8 @@ fn a_small_text_can_not_be_unpacked_to_gigabytes() {
 #[test]
 fn a_large_packed_array_can_be_indexed_but_not_read_whole() {
     let key = |rest: &str, zeros: usize, text: usize| {
-        let (zeros, text) = ("0,".repeat(zeros), "x".repeat(text));
+        let zeros = "0,".repeat(zeros);
+        let text = "x".repeat(text);
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         let json = format!(r#"{{"ids": [7,{zeros}9], "text": "{text}"}}"#);
         encoder.write_all(json.as_bytes()).unwrap();

@@ -105,7 +105,6 @@ pub(super) fn number(text: &str) -> Rcvar {
     }
 }
 
-/// Writes a value as JSON text.
 pub(super) fn to_json(value: &Variable) -> String {
     let mut json = String::new();
     write(value, &mut json);
@@ -151,8 +150,10 @@ fn quoted(text: &str) -> String {
 }
 
 fn exact_number(members: &BTreeMap<String, Rcvar>) -> Option<&str> {
-    let number = members.get(EXACT).filter(|_| members.len() == 1)?;
-    let number = number.as_string()?;
+    if members.len() != 1 {
+        return None;
+    }
+    let number = members.get(EXACT)?.as_string()?;
     let is_number =
         matches!(serde_json::from_str(number).map(Raw::number), Ok(Some(text)) if text == number);
     is_number.then_some(number)

@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn a_prefix_that_no_record_can_have_is_refused() {
         use Dialect::{Python, TypeScript};
-        for (dialect, prefix, told) in [
+        for (dialect, prefix, expected) in [
             (Python, "", "empty"),
             (TypeScript, " orders", "write \"orders\""),
             (TypeScript, " ", "white space"),
@@ -236,7 +236,7 @@ mod tests {
         ] {
             let error = Prefix::new(dialect, prefix).unwrap_err();
             assert_eq!(error.kind(), ErrorKind::Configuration);
-            assert!(error.to_string().contains(told), "{error}");
+            assert!(error.to_string().contains(expected), "{error}");
         }
         for (dialect, prefix) in [
             (Python, " orders "),

@@ -43,7 +43,8 @@ impl Notation {
         let dot = if rest.is_empty() { "" } else { "." };
         let exponent = point - 1;
         let sign = if exponent < 0 { '-' } else { '+' };
-        let (exponent, width) = (exponent.unsigned_abs(), self.exponent_digits);
+        let exponent = exponent.unsigned_abs();
+        let width = self.exponent_digits;
         *text += &format!("{first}{dot}{rest}e{sign}{exponent:0width$}");
     }
 }
