@@ -88,24 +88,27 @@ impl<'a> Form<'a> {
         let number = |number: &String| Self::Number(json::decimal(number));
         match value {
             AttributeValue::Bool(flag) => Self::Bool(*flag),
-            AttributeValue::S(one) => text(one),
-            AttributeValue::N(one) => number(one),
-            AttributeValue::B(one) => Self::Bytes(one.as_ref()),
+            AttributeValue::S(string) => text(string),
+            AttributeValue::N(digits) => number(digits),
+            AttributeValue::B(blob) => Self::Bytes(blob.as_ref()),
             AttributeValue::Ss(set) => Self::Set(set.iter().map(text).collect()),
             AttributeValue::Ns(set) => Self::Set(set.iter().map(number).collect()),
             AttributeValue::Bs(set) => {
-                Self::Set(set.iter().map(|one| Self::Bytes(one.as_ref())).collect())
+                Self::Set(set.iter().map(|blob| Self::Bytes(blob.as_ref())).collect())
             }
             AttributeValue::L(elements) => {
-                let mut elements: Vec<_> =
-                    elements.iter().map(|one| Self::new(one, lists)).collect();
+                let mut elements: Vec<_> = elements
+                    .iter()
+                    .map(|element| Self::new(element, lists))
+                    .collect();
                 if lists == Lists::Unordered {
                     elements.sort_unstable();
                 }
                 Self::List(elements)
             }
             AttributeValue::M(members) => {
-                let member = |(name, one): (&'a String, _)| (name.as_str(), Self::new(one, lists));
+                let member =
+                    |(name, value): (&'a String, _)| (name.as_str(), Self::new(value, lists));
                 Self::Map(members.iter().map(member).collect())
             }
             // Null, or a type that this version of the SDK does not know and so can't compare.

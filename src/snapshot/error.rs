@@ -87,9 +87,9 @@ pub(super) enum Mistake {
     Unreadable(Unreadable),
     ReadsDifferently(String),
     /// The condition has no room for so many attributes of the handler's type.
-    TooManyOfType(usize),
+    TooManyInType(usize),
     /// The condition has no room for so many attributes of the stored item and the type together.
-    TooManyOfItem(usize),
+    TooManyInItem(usize),
 }
 
 impl fmt::Display for Mistake {
@@ -126,12 +126,12 @@ impl fmt::Display for Mistake {
                  your type converts old items as it reads them. Read the item as it is stored, and \
                  convert it in your handler. {MORE}"
             ),
-            Self::TooManyOfType(count) => write!(
+            Self::TooManyInType(count) => write!(
                 f,
                 "the lock compares {count} attributes, which is too many for one condition of \
                  DynamoDB; name only those that you need with `read_attributes`"
             ),
-            Self::TooManyOfItem(count) => write!(
+            Self::TooManyInItem(count) => write!(
                 f,
                 "the lock of `replace` and `delete` compares all {count} attributes, which is too \
                  many for one condition of DynamoDB. Use `read_attributes` and `save`, or write \
