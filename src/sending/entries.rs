@@ -16,7 +16,6 @@ use aws_sdk_sqs::types::{
 
 use crate::error::without_request;
 
-/// The largest number of entries in a request.
 pub(crate) const MAX_ENTRIES: usize = 10;
 
 /// The most bytes in a request that has more than one message. SQS allows 1 MiB today, but the
@@ -42,7 +41,11 @@ pub(crate) struct Entries {
 impl From<SendMessageBatchOutput> for Entries {
     fn from(answer: SendMessageBatchOutput) -> Self {
         Self {
-            taken: answer.successful.into_iter().map(|one| one.id).collect(),
+            taken: answer
+                .successful
+                .into_iter()
+                .map(|entry| entry.id)
+                .collect(),
             failed: answer.failed,
         }
     }
@@ -56,7 +59,8 @@ impl Entries {
             .failed
             .into_iter()
             .partition(BatchResultErrorEntry::sender_fault);
-        let (fatal, mut temporary) = (by_number(fatal), by_number(temporary));
+        let fatal = by_number(fatal);
+        let mut temporary = by_number(temporary);
         // The answer may list an entry neither as accepted nor as failed. Such an entry counts as
         // failed, because its message would be lost if SQS has not accepted it.
         for entry in sent {

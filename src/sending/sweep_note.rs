@@ -11,10 +11,10 @@ use crate::transaction::item::Item;
 
 /// How long senders go on without a first sweep. A new stack needs that time to start its
 /// schedule, and an upgrade to replace a relay that notes nothing.
-const GRACE: Duration = Duration::from_secs(15 * 60);
+const GRACE: Duration = Duration::from_mins(15);
 
 /// A relay counts as stopped once its last sweep is older than this.
-const STOPPED_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
+const STOPPED_AFTER: Duration = Duration::from_hours(24);
 
 /// What the item says about the relay at some time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,18 +39,18 @@ impl SweepNote {
 
     /// Reads the item. Returns `None` if it has no valid time, as after an edit by hand.
     pub fn from_item(item: &Item, now: SystemTime) -> Option<Self> {
-        let age_of = |name: &str| {
+        let read_age = |name: &str| {
             let time: u64 = item.get(name)?.as_n().ok()?.parse().ok()?;
             let millis = epoch_millis(now).saturating_sub(time);
             Some(Duration::from_millis(millis))
         };
         Some(if item.contains_key(Self::SWEPT_AT) {
-            match age_of(Self::SWEPT_AT)? {
+            match read_age(Self::SWEPT_AT)? {
                 age if age > STOPPED_AFTER => Self::Stopped(age),
                 age => Self::Swept(age),
             }
         } else {
-            match age_of(Self::FIRST_CHECKED_AT)? {
+            match read_age(Self::FIRST_CHECKED_AT)? {
                 age if age < GRACE => Self::Awaited(GRACE - age),
                 _ => Self::Missing,
             }

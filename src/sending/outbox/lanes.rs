@@ -54,7 +54,8 @@ impl Backlog {
     /// Removes and returns as many messages as fit into one request to SQS. It takes them from the
     /// message groups that have no request in flight, and from the messages without a group.
     pub(super) fn next_request(&mut self) -> Vec<PendingMessage> {
-        let (mut messages, mut bytes) = (Vec::new(), 0);
+        let mut messages = Vec::new();
+        let mut bytes = 0;
         while let Some(group) = self.ready.pop_front() {
             let mut last_row = None;
             while let Some(message) = self.pop_if(&group, |next| {

@@ -44,7 +44,7 @@ pub(super) struct SendLimits<'a> {
     /// The longest time for a request with its retries.
     pub(super) retry_time: Duration,
     /// The number of failures in a row after which the sender gives up on a queue.
-    pub(super) most_failures: u32,
+    pub(super) max_failures: u32,
 }
 
 impl<'a> SendLimits<'a> {
@@ -61,7 +61,7 @@ impl<'a> SendLimits<'a> {
             remove_until: stop_at.min(now + MAX_FLUSH_TIME),
             request_timeout: MAX_WAIT,
             retry_time: MAX_WAIT,
-            most_failures: 1,
+            max_failures: 1,
         }
     }
 
@@ -74,8 +74,8 @@ impl<'a> SendLimits<'a> {
             send_until: until + grace / 4,
             remove_until: until + grace,
             request_timeout: RELAY_REQUEST_TIMEOUT,
-            retry_time: Duration::from_secs(60),
-            most_failures: 3,
+            retry_time: Duration::from_mins(1),
+            max_failures: 3,
         }
     }
 

@@ -9,10 +9,8 @@ use super::lanes::MessageGroupId;
 use super::sender::Sender;
 use crate::transaction::row::Outgoing;
 
-/// The most bytes of waiting messages for one queue.
-const QUEUE_BYTES: usize = 4 * 1024 * 1024;
-/// The most bytes of waiting messages for all queues together.
-const ALL_BYTES: usize = 24 * 1024 * 1024;
+const MAX_WAITING_BYTES_PER_QUEUE: usize = 4 * 1024 * 1024;
+const MAX_WAITING_BYTES: usize = 24 * 1024 * 1024;
 
 /// A lane (the unsent messages of one message group, or those without a group) counts as short
 /// below this many bytes. A queue can have very many short lanes, so the scan tracks the full ones
@@ -89,5 +87,6 @@ fn has_room(
     // A message group has only one request in flight, so a long lane would not make it faster. It
     // gets at most a sixteenth of the queue's limit, and the lane without a group gets half.
     let free_factor = if is_group { 15 } else { 1 };
-    queue + free_factor * count(lane) < QUEUE_BYTES && sender.bytes + 2 * count(queue) < ALL_BYTES
+    queue + free_factor * count(lane) < MAX_WAITING_BYTES_PER_QUEUE
+        && sender.bytes + 2 * count(queue) < MAX_WAITING_BYTES
 }

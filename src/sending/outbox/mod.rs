@@ -122,19 +122,20 @@ impl Outbox {
                 .unwrap_or_else(RetryConfig::disabled)
                 .with_max_backoff(SDK_BACKOFF)
         };
-        let (for_table, of_queues) = (dynamodb.config(), sqs.config());
-        let for_table = for_table
+        let dynamodb_config = dynamodb.config();
+        let sqs_config = sqs.config();
+        let dynamodb_config = dynamodb_config
             .to_builder()
-            .retry_config(with_short_backoff(for_table.retry_config()));
-        let of_queues = of_queues
+            .retry_config(with_short_backoff(dynamodb_config.retry_config()));
+        let sqs_config = sqs_config
             .to_builder()
-            .retry_config(with_short_backoff(of_queues.retry_config()));
-        let dynamodb = aws_sdk_dynamodb::Client::from_conf(for_table.build());
+            .retry_config(with_short_backoff(sqs_config.retry_config()));
+        let dynamodb = aws_sdk_dynamodb::Client::from_conf(dynamodb_config.build());
         let table: Arc<str> = table.into().into();
         let watch = SweepWatch::new(dynamodb.clone(), Arc::clone(&table));
         Self {
             dynamodb,
-            sqs: Clients::new(aws_sdk_sqs::Client::from_conf(of_queues.build())),
+            sqs: Clients::new(aws_sdk_sqs::Client::from_conf(sqs_config.build())),
             routes: Routes {
                 table,
                 queues: BTreeMap::new(),

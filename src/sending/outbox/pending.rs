@@ -88,10 +88,10 @@ impl PendingMessage {
     /// Returns what is left of the message's delay. If the sender's clock is behind that of the
     /// handler, this could exceed what SQS takes, so it is limited.
     fn delay_seconds(&self, now: SystemTime) -> Option<i32> {
-        let not_before = self
-            .outgoing
-            .not_before
-            .filter(|_| !self.outgoing.is_for_fifo())?;
+        let not_before = self.outgoing.not_before?;
+        if self.outgoing.is_for_fifo() {
+            return None;
+        }
         let seconds = not_before.saturating_sub(epoch_millis(now)).div_ceil(1000);
         seconds.min(MAX_DELAY.as_secs()).try_into().ok()
     }

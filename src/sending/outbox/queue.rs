@@ -70,7 +70,7 @@ impl Queue {
     /// Returns whether a request to this queue may start now. `all` is the number of requests that
     /// are in flight to all queues together.
     pub(super) fn can_send(&self, all: usize, now: SystemTime, limits: &SendLimits<'_>) -> bool {
-        let (most, left_free) = match self.health {
+        let (max_in_flight, left_free) = match self.health {
             Health::Down => return false,
             // O6. If the queue is as slow as last time, its answer will come after the deadline.
             // The messages would then stay in the table and be sent a second time.
@@ -80,7 +80,7 @@ impl Queue {
             Health::Failing(_) => (1, MAX_REQUESTS / 2),
         };
         self.backlog.can_send()
-            && self.requests < most
+            && self.requests < max_in_flight
             && all + left_free + self.requests * LEFT_FREE < MAX_REQUESTS
     }
 
@@ -114,7 +114,7 @@ impl Queue {
         };
         self.health = match earlier + u32::from(self.requests == 0) {
             _ if reply.is_up => Health::Up(reply.took),
-            count if count < limits.most_failures => Health::Failing(count),
+            count if count < limits.max_failures => Health::Failing(count),
             _ => Health::Down,
         };
         if self.is_down() {

@@ -80,7 +80,8 @@ impl Outbox {
         // The scan does not wait for the note, which could use up all of a short timeout.
         let (noted, waiting) = join(noting, scan.run(&mut sender)).await;
         *resume_at() = scan.unread();
-        let (sent, reasons) = (sender.sent_rows.sent, sender.reasons());
+        let sent = sender.sent_rows.sent;
+        let reasons = sender.reasons();
         if sent > 0 {
             tracing::info!(messages = sent, "the relay has sent {sent} messages");
         }
@@ -107,7 +108,8 @@ impl tower_service::Service<LambdaEvent<serde_json::Value>> for Relay {
 
     fn call(&mut self, event: LambdaEvent<serde_json::Value>) -> Self::Future {
         let outbox = self.0.clone();
-        let (deadline, now) = (event.context.deadline(), outbox.clock.now());
+        let deadline = event.context.deadline();
+        let now = outbox.clock.now();
         let until = if engine::is_believable(deadline, now) {
             // Reserve at most half of the time. With Lambda's default timeout of 3 seconds, the
             // full reserve would leave no time to send.

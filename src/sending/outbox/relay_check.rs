@@ -24,11 +24,11 @@ use crate::sending::entries::reason;
 use crate::sending::sweep_note::SweepNote;
 
 /// How long a process goes on without another check after it has seen a sweep.
-const AFTER_A_SWEEP: Duration = Duration::from_secs(60 * 60);
+const AFTER_A_SWEEP: Duration = Duration::from_hours(1);
 
 /// How long a process goes on without another check after a check has failed. If the table does not
 /// answer, each commit would otherwise wait for a check of its own.
-const AFTER_A_FAILURE: Duration = Duration::from_secs(60);
+const AFTER_A_FAILURE: Duration = Duration::from_mins(1);
 
 const MANUAL: &str = "More: docs/outbox.md#if-no-relay-runs";
 
@@ -151,13 +151,13 @@ impl SweepWatch {
     }
 
     fn no_relay(&self) -> Error {
-        let what = format!(
+        let text = format!(
             "the transaction sends messages, but no relay has ever run on the outbox {:?}, so \
              nothing was written. Without a relay, a crash would leave those messages unsent. Deploy \
              the relay with its schedule, or if you have one, update it to this version of the \
              crate and check its log. {MANUAL}",
             self.table
         );
-        Error::new(ErrorKind::Commit, what)
+        Error::new(ErrorKind::Commit, text)
     }
 }

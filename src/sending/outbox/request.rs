@@ -49,7 +49,8 @@ pub(super) async fn send(
             .collect()
     };
     let mut to_send = Vec::from_iter(0..messages.len());
-    let (mut failed, mut is_up) = (all(&to_send, NO_TIME), false);
+    let mut failed = all(&to_send, NO_TIME);
+    let mut is_up = false;
     for attempt in 0.. {
         let now = limits.clock.now();
         let entries = to_send

@@ -72,7 +72,10 @@ impl<'a> TableScan<'a> {
     /// Returns where the relay's next invocation should continue to scan, or `None` if the whole
     /// table was read at least once.
     pub(super) fn unread(mut self) -> Option<ScanCursor> {
-        let next = self.cursors.pop_front().filter(|_| self.pass == 0)?;
+        let next = self.cursors.pop_front()?;
+        if self.pass > 0 {
+            return None;
+        }
         Some(self.resume_at.unwrap_or(next))
     }
 

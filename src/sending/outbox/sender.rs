@@ -23,11 +23,10 @@ use crate::runtime::clock::epoch_millis;
 use crate::sending::regions::Clients;
 use crate::transaction::row::{Outgoing, Row};
 
-/// The most requests to the table that are in flight at the same time.
-const MAX_REMOVALS: usize = 25;
+const MAX_REMOVALS_IN_FLIGHT: usize = 25;
 
 /// The most queues that a log line or an error names.
-const MAX_REASONS: usize = 10;
+const MAX_NAMED_QUEUES: usize = 10;
 
 /// Sends outbox messages to their queues, and removes the sent ones from the table. A sender lives
 /// for one *run*: a function's sending after its batch, or one invocation of the relay.
@@ -136,7 +135,7 @@ impl<'a> Sender<'a> {
             // The rows then stay partly sent until the wait for that queue ends. Keep only as many
             // such rows as can still be shrunk in the time that is left after that.
             self.sent_rows
-                .keep_half_sent(MAX_REMOVALS * self.table.limits.last_rounds());
+                .keep_half_sent(MAX_REMOVALS_IN_FLIGHT * self.table.limits.last_rounds());
             while self.start_send() {}
             self.start_removals();
             if self.requests.is_empty() || (self.sends == 0 && self.table.limits.is_over()) {
@@ -165,14 +164,18 @@ impl<'a> Sender<'a> {
             queue.can_send(self.sends, now, &limits) && self.sent_rows.allows(queue.requests)
         });
         let next = ready.min_by_key(|(_, queue)| queue.last_request);
-        let Some((url, queue)) = next.filter(|_| now < limits.last_start) else {
+        let Some((url, queue)) = next else {
             return false;
         };
+        if now >= limits.last_start {
+            return false;
+        }
         self.sends += 1;
         self.sends_started += 1;
         queue.requests += 1;
         queue.last_request = self.sends_started;
-        let (client, url) = (self.clients.for_url(url), url.clone());
+        let client = self.clients.for_url(url);
+        let url = url.clone();
         let messages = queue.backlog.next_request();
         self.requests.push(Box::pin(async move {
             let reply = request::send(client, &url, messages, limits).await;
@@ -183,7 +186,7 @@ impl<'a> Sender<'a> {
 
     fn start_removals(&mut self) {
         let table = self.table;
-        while self.requests.len() - self.sends < MAX_REMOVALS
+        while self.requests.len() - self.sends < MAX_REMOVALS_IN_FLIGHT
             && let Some(removal) = self.sent_rows.next_removal(self.sends > 0)
         {
             self.requests.push(Box::pin(async move {
@@ -238,7 +241,7 @@ impl<'a> Sender<'a> {
             Err(failure) => {
                 self.is_table_down |= failure.is_timeout && self.last_removal <= Some(began);
                 self.failed_removal
-                    .get_or_insert_with(|| self.table.unremoved(&failure.reason));
+                    .get_or_insert_with(|| self.table.removal_error(&failure.reason));
             }
         }
     }
@@ -252,7 +255,7 @@ impl<'a> Sender<'a> {
             .filter_map(|(url, queue)| Some(format!("{url:?}: {}", queue.first_failure.as_ref()?)));
         let named = reasons
             .by_ref()
-            .take(MAX_REASONS)
+            .take(MAX_NAMED_QUEUES)
             .reduce(|all, next| format!("{all}; {next}"))?;
         Some(match reasons.count() {
             0 => named,

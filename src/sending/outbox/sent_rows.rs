@@ -142,10 +142,10 @@ impl SentRows {
     }
 
     /// Limits the partly sent rows whose sent messages stay in the table until the rest is sent. If
-    /// there are more than `most`, it schedules the removal of the sent messages of the oldest
+    /// there are more than `max`, it schedules the removal of the sent messages of the oldest
     /// rows.
-    pub(super) fn keep_half_sent(&mut self, most: usize) {
-        while self.half_sent.len() > most
+    pub(super) fn keep_half_sent(&mut self, max: usize) {
+        while self.half_sent.len() > max
             && let Some(row) = self.half_sent.pop_front()
         {
             self.plan_removal(row);

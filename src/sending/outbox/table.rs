@@ -24,8 +24,7 @@ use crate::sending::entries::{NO_TIME, reason};
 use crate::sending::sweep_note::SweepNote;
 use crate::transaction::item::Item;
 
-/// The most rows that one `Scan` request reads.
-const MAX_ROWS: i32 = 1_000;
+const MAX_ROWS_PER_PAGE: i32 = 1_000;
 
 /// The number of segments in which a table of more than one page is scanned. The relay may pick its
 /// first segment by the time in seconds. With a prime number, a relay on a usual schedule, such as
@@ -108,7 +107,7 @@ impl Table<'_> {
             .client
             .scan()
             .table_name(self.name)
-            .limit(MAX_ROWS)
+            .limit(MAX_ROWS_PER_PAGE)
             // O6. An eventually consistent read could return messages that this run has already
             // removed, and they would be sent again.
             .set_consistent_read(is_later_pass.then_some(true))
@@ -130,7 +129,7 @@ impl Table<'_> {
             {
                 Ok(None)
             }
-            Err(failure) => Err(self.unread(&failure.reason)),
+            Err(failure) => Err(self.scan_error(&failure.reason)),
         }
     }
 
@@ -151,16 +150,16 @@ impl Table<'_> {
         let Err(failure) = self.retry(&mut budget, || request.clone().send()).await else {
             return Ok(());
         };
-        let what = format!(
+        let text = format!(
             "the relay could not note its run in the outbox {:?}, so senders may report that no relay \
              runs: {}. If this keeps happening, check that the relay's role has dynamodb:UpdateItem on \
              that table. More: docs/outbox.md#if-no-relay-runs",
             self.name, failure.reason
         );
         if !failure.is_timeout {
-            return Err(Error::new(ErrorKind::Store, what));
+            return Err(Error::new(ErrorKind::Store, text));
         }
-        tracing::warn!("{what}");
+        tracing::warn!("{text}");
         Ok(())
     }
 
@@ -184,7 +183,8 @@ impl Table<'_> {
                 .build()
         });
         let mut left = HashMap::from([(self.name.to_owned(), deletes.collect())]);
-        let (mut count, mut requests) = (rows.len(), 0);
+        let mut count = rows.len();
+        let mut requests = 0;
         let mut budget = self.limits.budget(self.limits.remove_until);
         loop {
             let request = self.client.batch_write_item().set_request_items(Some(left));
@@ -201,7 +201,8 @@ impl Table<'_> {
                 0 => return Ok(requests),
                 // DynamoDB has deleted some of the rows, so the rest get a new retry budget.
                 fewer if fewer < count => {
-                    (count, budget) = (fewer, self.limits.budget(self.limits.remove_until))
+                    count = fewer;
+                    budget = self.limits.budget(self.limits.remove_until);
                 }
                 _ => {}
             }
@@ -289,26 +290,24 @@ impl Table<'_> {
         }
     }
 
-    /// Returns the error for a scan that has failed.
-    fn unread(&self, reason: &str) -> Error {
-        let what = format!(
+    fn scan_error(&self, reason: &str) -> Error {
+        let text = format!(
             "the outbox {:?} can't be read, so its messages wait: {reason}. If this keeps \
              happening, check the table's name and capacity, the relay's timeout, and that the \
              relay's role has dynamodb:Scan",
             self.name
         );
-        Error::new(ErrorKind::Store, what)
+        Error::new(ErrorKind::Store, text)
     }
 
-    /// Returns the error for a removal that has failed.
-    pub(super) fn unremoved(&self, reason: &str) -> Error {
-        let what = format!(
+    pub(super) fn removal_error(&self, reason: &str) -> Error {
+        let text = format!(
             "sent messages can't be removed from the outbox {:?}, so the relay sends them again: \
              {reason}. If this keeps happening, check the table's capacity, that its only key is \
              `id`, and that the role has dynamodb:BatchWriteItem and UpdateItem",
             self.name
         );
-        Error::new(ErrorKind::Store, what)
+        Error::new(ErrorKind::Store, text)
     }
 }
 

@@ -16,12 +16,12 @@ use crate::transaction::row::Row;
 /// The relay fails if a row is still in the table this long after its time `due`, from which the
 /// relay may send it. The failure shows in Lambda's own metric `Errors`, so an alarm needs no
 /// custom metric.
-const OVERDUE: Duration = Duration::from_secs(10 * 60);
+const OVERDUE: Duration = Duration::from_mins(10);
 
 /// The relay no longer sends a row that has been due for this long. Its messages may have been sent
 /// before, and a second copy can spend another 42 days in FIFO queues. The default retention of its
 /// receiver covers both times together, but not much more.
-const HELD_AFTER: Duration = Duration::from_secs(14 * 24 * 60 * 60);
+const HELD_AFTER: Duration = Duration::from_hours(14 * 24);
 
 /// A summary of the rows (items with unsent messages) that an invocation of the relay leaves in the
 /// table. It becomes the relay's warning or error.
@@ -45,7 +45,7 @@ pub(super) fn row_id(item: &Item) -> Option<&String> {
     item.get("id")?.as_s().ok()
 }
 
-fn due_time(item: &Item) -> Option<u64> {
+fn due_millis(item: &Item) -> Option<u64> {
     item.get("due")?.as_n().ok()?.parse().ok()
 }
 
@@ -57,7 +57,7 @@ impl Waiting {
     /// Deserializes a scanned item, and returns the row if the relay may send it. A row that is
     /// unreadable or too old to be sent safely (see `HELD_AFTER`) is counted as waiting instead.
     pub(super) fn read(&mut self, item: Item, now: SystemTime) -> Option<Row> {
-        let due = due_time(&item).unwrap_or(0);
+        let due = due_millis(&item).unwrap_or(0);
         let id: Arc<str> = row_id(&item)?.as_str().into();
         // The error is dropped, because it may quote the body of a message.
         let row: Option<Row> = from_item(item).ok();
@@ -92,15 +92,16 @@ impl Waiting {
     }
 
     pub(super) fn begin_pass(&mut self) {
-        (self.rows, self.oldest) = (0, None);
+        self.rows = 0;
+        self.oldest = None;
     }
 
     /// Logs a warning about the rows that stay, or returns the same text as an error if the oldest
-    /// has been due for longer than `OVERDUE`. `of_queues` says why queues have failed.
+    /// has been due for longer than `OVERDUE`. `queue_failures` says why queues have failed.
     pub(super) fn report(
         self,
         table: &str,
-        of_queues: Option<String>,
+        queue_failures: Option<String>,
         now: SystemTime,
     ) -> Result<(), Error> {
         let (due, found) = match (self.is_behind, self.earliest, self.oldest) {
@@ -116,27 +117,27 @@ impl Waiting {
             _ => return Ok(()),
         };
         let late = delay(due, now);
-        let mut what = format!("in the outbox {table:?}, {found} ");
+        let mut text = format!("in the outbox {table:?}, {found} ");
         match due {
-            0 => what += "has no valid `due`",
-            _ => what += &format!("is {} s overdue", late.as_secs()),
+            0 => text += "has no valid `due`",
+            _ => text += &format!("is {} s overdue", late.as_secs()),
         }
-        if let Some(reasons) = of_queues {
-            what += &format!(
+        if let Some(reasons) = queue_failures {
+            text += &format!(
                 "; {reasons}. The relay tries again in each run. Check that the queue exists, \
                  that the relay's role has sqs:SendMessage on it, and that a relay in a VPC can \
                  reach SQS. More: docs/outbox.md#if-the-relay-fails"
             );
         } else if !self.is_behind && self.first_unreadable.is_none() && self.first_held.is_none() {
-            what += "; the relay is behind, and its next run goes on";
+            text += "; the relay is behind, and its next run goes on";
         }
         if let Some(id) = self.first_unreadable {
-            what += &format!(
+            text += &format!(
                 "; the row {id:?} can't be read: update the relay, or fix the row (`due` is a number)"
             );
         }
         if let Some(id) = self.first_held {
-            what += &format!(
+            text += &format!(
                 "; rows older than 14 days are held, such as {id:?}, because their receiver may \
                  no longer recognize a second copy. Delete the messages that were already \
                  processed from the row, then set `due` to {} to send the rest. \
@@ -145,9 +146,9 @@ impl Waiting {
             );
         }
         if late > OVERDUE {
-            return Err(Error::new(ErrorKind::Undone, what));
+            return Err(Error::new(ErrorKind::Undone, text));
         }
-        tracing::warn!("{what}");
+        tracing::warn!("{text}");
         Ok(())
     }
 }
