@@ -9,9 +9,8 @@ use crate::protocol::fingerprint::Fingerprint;
 use crate::protocol::owner::Owners;
 use crate::runtime::mutex::locked;
 
-/// The longest time for which an entry is used, even if its record expires later. Someone may have
-/// deleted the record in the meantime.
-const LONGEST: Duration = Duration::from_secs(5 * 60);
+/// Applies even if the record expires later, because someone may have deleted it in the meantime.
+const MAX_ENTRY_AGE: Duration = Duration::from_mins(5);
 
 /// A larger result is not kept: its duplicates ask the store.
 const MAX_CACHED_RESULT_BYTES: usize = 16 * 1024;
@@ -90,9 +89,9 @@ impl CompletedKeys {
         {
             return;
         }
-        let end_of_record =
+        let record_end =
             expiration.and_then(|end| UNIX_EPOCH.checked_add(Duration::from_secs(end)));
-        let longest = now + LONGEST;
+        let max_end = now + MAX_ENTRY_AGE;
         let mut kept = locked(&self.kept);
         kept.remembered += 1;
         let number = kept.remembered;
@@ -100,7 +99,7 @@ impl CompletedKeys {
             owners,
             stored_fingerprint: fingerprint,
             data,
-            until: end_of_record.map_or(longest, |end| end.min(longest)),
+            until: record_end.map_or(max_end, |end| end.min(max_end)),
             number,
         };
         kept.completed.insert(Arc::clone(&record_id), completed);

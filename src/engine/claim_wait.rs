@@ -86,7 +86,8 @@ impl<'a> ClaimWait<'a> {
 
     /// Pauses before the next read. Returns `false` if there is no time for that.
     async fn pause(&mut self, claim: &MetClaim) -> bool {
-        let (clock, limit) = (self.engine.clock.as_ref(), self.backoff.next_limit());
+        let clock = self.engine.clock.as_ref();
+        let limit = self.backoff.next_limit();
         let now = clock.now();
         // A lease includes its last millisecond.
         let free_at = (claim.until).and_then(|end| end.checked_add(Duration::from_millis(1)));

@@ -10,12 +10,12 @@ use crate::runtime::clock::Clock;
 
 /// A deadline that lies further in the past is treated as invalid. Local emulators of Lambda report
 /// 1970.
-const MAX_TIME_PAST: Duration = Duration::from_secs(15 * 60);
+const MAX_TIME_PAST: Duration = Duration::from_mins(15);
 /// A deadline that is further ahead is not believed. No invocation lasts that long: ordinary
 /// functions may run for 30 minutes, Lambda Managed Instances [for 90][instances].
 ///
 /// [instances]: https://docs.aws.amazon.com/lambda/latest/dg/lambda-managed-instances.html
-pub(crate) const MAX_TIME_AHEAD: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const MAX_TIME_AHEAD: Duration = Duration::from_hours(24);
 
 /// The time that is reserved for returning the response. It is never more than a twentieth of the
 /// time left.
@@ -206,7 +206,7 @@ mod tests {
     #[test]
     fn only_a_deadline_that_lambda_could_give_is_believed() {
         let now = at(100 * 60 * 60 * 1_000);
-        let minutes = |minutes: u64| Duration::from_secs(minutes * 60);
+        let minutes = Duration::from_mins;
         assert!(is_believable(now + minutes(90), now));
         assert!(is_believable(now + minutes(24 * 60), now));
         assert!(!is_believable(now + minutes(24 * 60 + 1), now));

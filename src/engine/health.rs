@@ -42,10 +42,10 @@ impl StoreHealth {
 
     /// Returns what the last failure of this commit says about the store.
     pub(super) fn after_failed_commit(commit: &CommitRequest, failure: Failure) -> Self {
-        let is_of_the_record_alone = commit.completion.is_some() && commit.writes.is_empty();
+        let touches_only_record = commit.completion.is_some() && commit.writes.is_empty();
         match failure {
             Failure::NotSent | Failure::SignatureExpired => Self::Fails,
-            _ if is_of_the_record_alone => Self::after_failed_request(failure),
+            _ if touches_only_record => Self::after_failed_request(failure),
             _ => Self::NotTested,
         }
     }

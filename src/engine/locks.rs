@@ -107,8 +107,8 @@ impl ItemLocks {
     ) -> HeldLocks {
         let progress = || -> Vec<_> {
             let all = self.all();
-            let of_item = |item| all.get(item).map(|lock| lock.times_passed_on);
-            items.iter().map(of_item).collect()
+            let times_passed_on = |item| all.get(item).map(|lock| lock.times_passed_on);
+            items.iter().map(times_passed_on).collect()
         };
         let now = clock.now();
         let time = left(until, now);
@@ -217,13 +217,13 @@ fn items(
     keys: &KeyAttributes,
     locks_table: impl Fn(ItemHash) -> bool,
 ) -> Vec<ItemHash> {
-    let item_of = |write: &Write| match ItemHash::for_write(write, writes, keys) {
+    let item_to_lock = |write: &Write| match ItemHash::for_write(write, writes, keys) {
         None if write.reruns() => {
             Some(ItemHash::for_table(write.table())).filter(|table| locks_table(*table))
         }
         item => item,
     };
-    writes.iter().filter_map(item_of).collect()
+    writes.iter().filter_map(item_to_lock).collect()
 }
 
 #[cfg(test)]
@@ -234,7 +234,8 @@ mod tests {
 
     #[test]
     fn a_lock_passes_over_waiters_that_are_dropped_and_is_free_in_the_end() {
-        let (locks, item) = (ItemLocks::default(), ItemHash::for_table("t"));
+        let locks = ItemLocks::default();
+        let item = ItemHash::for_table("t");
         let first = locks.lock(vec![item, item]).now_or_never().unwrap();
         let [early, late, mut last] = [(); 3].map(|()| {
             let mut waiter = Box::pin(locks.lock(vec![item]));

@@ -212,8 +212,8 @@ fn outcome_unread(cause: Cause) -> Error {
         return caused_by(cause);
     };
     let (failure, read) = *errors;
-    let what = format!(
+    let text = format!(
         "the record could not be read ({read}), so the work may have been done before this failure"
     );
-    Error::new(ErrorKind::Store, what).with_source(failure)
+    Error::new(ErrorKind::Store, text).with_source(failure)
 }

@@ -70,7 +70,8 @@ impl Driver<'_> {
             return HeldLocks::default();
         };
         let items = locks.needed(&request.writes, &self.engine.key_attributes);
-        let (until, clock) = (self.time.budget.end(), self.engine.clock.as_ref());
+        let until = self.time.budget.end();
+        let clock = self.engine.clock.as_ref();
         locks
             .for_commit(items, &mut self.commit.turn, until, clock)
             .await

@@ -17,8 +17,8 @@ pub(super) fn deciding(
     let guards = writes.iter().enumerate();
     let guards = guards.filter(|(_, write)| write.is_version_guard());
     let (outdated, holding): (Vec<_>, Vec<_>) = guards.partition(|(at, _)| failed.contains(at));
-    let is_of_item = |(_, write): &(usize, &Write)| !write.guards_whole_message();
-    if outdated.iter().all(is_of_item) && holding.iter().any(is_of_item) {
+    let guards_one_item = |(_, write): &(usize, &Write)| !write.guards_whole_message();
+    if outdated.iter().all(guards_one_item) && holding.iter().any(guards_one_item) {
         doubts.extend(
             outdated
                 .first()

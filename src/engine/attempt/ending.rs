@@ -103,12 +103,13 @@ impl Driver<'_> {
         // R1. If the commit may still land, the error has become `Unknown`.
         let has_failed_condition =
             matches!(&result, Err(error) if error.kind() == ErrorKind::Condition);
+        let lost_race = self.findings.lost_race.take();
         AttemptReport {
-            lost_race: self
-                .findings
-                .lost_race
-                .take()
-                .filter(|_| has_failed_condition),
+            lost_race: if has_failed_condition {
+                lost_race
+            } else {
+                None
+            },
             result,
             duration: elapsed(self.time.started, now),
             totals: self.stats.totals,

@@ -16,7 +16,7 @@ use crate::transaction::{TransactionError, Write};
 /// Returns the error for a commit that may have been applied. `error` may say that nothing was
 /// written, because DynamoDB can refuse the retry of a request that it has applied or still will.
 pub(crate) fn not_known(mode: Mode, error: impl Into<Box<dyn StdError + Send + Sync>>) -> Error {
-    let what = match mode {
+    let text = match mode {
         Mode::ClaimFirst | Mode::ClaimAtCommit => {
             "it is not known whether the commit was applied. The next delivery or call with the same \
              key finds out from the record"
@@ -30,8 +30,8 @@ pub(crate) fn not_known(mode: Mode, error: impl Into<Box<dyn StdError + Send + S
              record, so the next delivery writes again"
         }
     };
-    let what = format!("{what}. The last request to commit, taken by itself, ended like this");
-    Error::new(ErrorKind::Unknown, what).with_source(error)
+    let text = format!("{text}. The last request to commit, taken by itself, ended like this");
+    Error::new(ErrorKind::Unknown, text).with_source(error)
 }
 
 pub(crate) fn no_time_to_claim() -> Error {
@@ -71,8 +71,8 @@ pub(crate) fn token_reused(error: StoreError) -> Error {
     .with_source(error)
 }
 
-pub(crate) fn store_failed(what: &str, error: StoreError) -> Error {
-    Error::new(ErrorKind::Store, what).with_source(error)
+pub(crate) fn store_failed(text: &str, error: StoreError) -> Error {
+    Error::new(ErrorKind::Store, text).with_source(error)
 }
 
 pub(super) fn condition_failed(
@@ -105,7 +105,7 @@ pub(super) fn item_keeps_changing(failed: &[usize], writes: &[Write]) -> Error {
 /// Returns the error of a commit that the store has rejected as invalid. `write` is the position of
 /// the rejected write, if the store names one.
 pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreError) -> Error {
-    let (what, candidates) = match write {
+    let (subject, candidates) = match write {
         Some(at) => (describe_write(at, writes), String::new()),
         None => ("the transaction".to_owned(), candidates(writes, &error)),
     };
@@ -121,7 +121,7 @@ pub(crate) fn impossible(write: Option<usize>, writes: &[Write], error: StoreErr
     Error::new(
         ErrorKind::Commit,
         format!(
-            "{what} can't be committed; nothing was written, and each delivery fails until you \
+            "{subject} can't be committed; nothing was written, and each delivery fails until you \
              correct the write or the stored item changes{candidates}{advice}"
         ),
     )

@@ -18,7 +18,7 @@ use crate::store::StoreError;
 /// Returns the error for a handler that has ended without the results of these steps. Their calls
 /// may have been made.
 pub(crate) fn steps_open(steps: &[StepName]) -> Error {
-    let what = if steps.iter().all(StepName::is_from_earlier_attempt) {
+    let text = if steps.iter().all(StepName::is_from_earlier_attempt) {
         format!("nothing was committed: {}", StepBlocked::skipped(steps))
     } else {
         format!(
@@ -29,22 +29,22 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
             StepName::list(steps)
         )
     };
-    Error::new(ErrorKind::Step, what)
+    Error::new(ErrorKind::Step, text)
 }
 
 /// Returns the error for a handler that has returned a transaction although the crate had refused
 /// one of its steps. `why` is the error that the handler has ignored.
 pub(crate) fn step_refused(why: &StepBlocked) -> Error {
-    let what =
+    let text =
         format!("nothing was committed, because the handler went on after this error: {why}");
-    Error::new(ErrorKind::Step, what).with_steps(StepOutcome {
+    Error::new(ErrorKind::Step, text).with_steps(StepOutcome {
         refused: Some(why.duration()),
         ..StepOutcome::default()
     })
 }
 
 pub(crate) fn step_not_recorded(pending_step: &PendingStep, error: Option<StoreError>) -> Error {
-    let what = match pending_step.called() {
+    let text = match pending_step.called() {
         None if pending_step.names_a_step() => "the step's name could not be recorded, so its call was not made and nothing was committed".to_owned(),
         None => "no call was made and nothing was committed, because the record could not be \
              updated to say which client or event its steps belong to".to_owned(),
@@ -54,7 +54,7 @@ pub(crate) fn step_not_recorded(pending_step: &PendingStep, error: Option<StoreE
         ),
     };
     let error = error.unwrap_or_else(|| StoreError::unknown(NO_ANSWER));
-    Error::new(ErrorKind::Step, what).with_source(error)
+    Error::new(ErrorKind::Step, text).with_source(error)
 }
 
 /// Returns the error for a handler that was canceled at its deadline, with advice for the likely
@@ -71,14 +71,14 @@ pub(crate) fn handler_timed_out(
     }
     let has_returned = |step: &&StepName| step_context.was_being_saved(step);
     let returned: Vec<_> = open.iter().filter(has_returned).cloned().collect();
-    let what = "the handler did not finish in its time; it was dropped, and nothing was committed";
-    let what = if threads_are_blocked {
-        format!("{what}: {BLOCKED}")
+    let text = "the handler did not finish in its time; it was dropped, and nothing was committed";
+    let text = if threads_are_blocked {
+        format!("{text}: {BLOCKED}")
     } else {
         let advice = host.advice_on_timeout();
-        format!("{what}. It had {had:.1?}: {advice}. More: docs/outcomes.md#deadline")
+        format!("{text}. It had {had:.1?}: {advice}. More: docs/outcomes.md#deadline")
     };
-    let mut error = Error::new(ErrorKind::Deadline, what);
+    let mut error = Error::new(ErrorKind::Deadline, text);
     if !returned.is_empty() {
         error = error.with_note(&format!(
             "the result of {} was still on its way to DynamoDB, so first check whether the \
@@ -121,8 +121,8 @@ pub(crate) fn foreign_steps(pending_step: &PendingStep) -> Error {
         None => "this request has made no call",
         Some(_) => "the call of this request was made, and may have to be undone",
     };
-    let what = "another request has recorded steps under this key in the meantime, and nothing was written";
-    Error::new(ErrorKind::Step, format!("{what}; {call}"))
+    let text = "another request has recorded steps under this key in the meantime, and nothing was written";
+    Error::new(ErrorKind::Step, format!("{text}; {call}"))
 }
 
 /// Adds a note to an error that lists the attempt's calls to other services (S5). Every error gets
@@ -148,8 +148,11 @@ pub(crate) fn panicked(whose: &str, payload: Box<dyn Any + Send>) -> Error {
 /// Cuts off the string that the standard library quotes when slicing it panics. The string may be a
 /// user's data.
 fn without_sliced_text(text: &str) -> &str {
+    let is_slice_panic = text.contains("byte index ") || text.starts_with("begin ");
+    if !is_slice_panic {
+        return text;
+    }
     let quotes = ["; it is inside '", " of `", " when slicing `"].map(|words| text.find(words));
-    let is_of_slice = text.contains("byte index ") || text.starts_with("begin ");
-    let end = quotes.into_iter().flatten().min().filter(|_| is_of_slice);
+    let end = quotes.into_iter().flatten().min();
     end.and_then(|end| text.get(..end)).unwrap_or(text)
 }

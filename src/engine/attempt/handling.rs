@@ -152,7 +152,8 @@ impl Driver<'_> {
         if self.machine.mode() == Mode::ByVersion {
             prepared.check_by_version()?;
         }
-        let (routes, keys) = (self.engine.routes.as_ref(), &self.engine.key_attributes);
+        let routes = self.engine.routes.as_ref();
+        let keys = &self.engine.key_attributes;
         let trace = || {
             TraceContext::outgoing(
                 self.commit.x_ray.as_deref(),

@@ -137,7 +137,11 @@ impl<'e> Driver<'e> {
                 write_sets: WriteSets::default(),
                 // If a combined commit fails, its members are sent again under other client tokens.
                 // Only a record makes that safe.
-                permit: groups.filter(|_| mode.has_record()).map(Groups::permit),
+                permit: if mode.has_record() {
+                    groups.map(Groups::permit)
+                } else {
+                    None
+                },
                 locks,
                 turn,
                 x_ray,
@@ -165,7 +169,8 @@ impl<'e> Driver<'e> {
         }
         let mut handler = Some(handler);
         // The clock is read once for each action. Its budget and its request both use that time.
-        let (mut next, mut now) = (first, self.time.started);
+        let mut next = first;
+        let mut now = self.time.started;
         self.enter(next, now);
         let end = loop {
             self.log_decision(next);

@@ -54,7 +54,8 @@ impl<'e> Recorder<'e> {
         token: &FencingToken,
         work_until: SystemTime,
     ) -> Self {
-        let (id, clock) = (Arc::clone(record_id), Arc::clone(&engine.clock));
+        let id = Arc::clone(record_id);
+        let clock = Arc::clone(&engine.clock);
         let (steps, finished) = RecordedSteps::new(id, engine.store.table(), clock, work_until);
         Self {
             engine,

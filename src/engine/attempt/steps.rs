@@ -77,7 +77,8 @@ impl<'e> Driver<'e> {
     /// Reads the records of the `run`s in which earlier attempts have begun a step, and requires the
     /// handler to reach those that are unfinished (S12.2).
     async fn read_noted_runs(&mut self, steps: &RecordedSteps) -> Result<(), Error> {
-        let (engine, deadlines) = (self.engine, self.time.deadlines);
+        let engine = self.engine;
+        let deadlines = self.time.deadlines;
         let read = |id: String| async move { (engine.read_with_retries(&id, deadlines).await, id) };
         let mut reads = stream::iter(steps.noted_runs())
             .map(read)

@@ -21,7 +21,7 @@ const MIN_SETTLE_TIME: Duration = Duration::from_secs(1);
 /// two minutes are a margin for a request that is still in flight.
 ///
 /// [token]: https://docs.aws.amazon.com/amazondynamodb/latest/APIReference/API_TransactWriteItems.html
-const MAX_UNPROTECTED_COMMIT_TIME: Duration = Duration::from_secs(8 * 60);
+const MAX_UNPROTECTED_COMMIT_TIME: Duration = Duration::from_mins(8);
 
 impl Driver<'_> {
     /// Sets the time budget and resets the state for the next action. A retry keeps both.

@@ -101,12 +101,12 @@ impl WriteSets {
     /// Returns whether one of the write sets that are left has outgoing messages.
     pub(super) fn may_send(&self) -> bool {
         let mut rest = self.next.iter().flat_map(Prepared::chain);
-        rest.any(|one| one.row.is_some())
+        rest.any(|write_set| write_set.row.is_some())
     }
 
     pub(super) fn has_if_stale(&self) -> bool {
         let mut rest = self.next.iter().flat_map(Prepared::chain);
-        self.is_in_if_stale || rest.any(|one| one.is_if_stale)
+        self.is_in_if_stale || rest.any(|write_set| write_set.is_if_stale)
     }
 
     /// Returns whether the write set that is tried now is the handler's transaction, and has no
@@ -176,7 +176,7 @@ impl WriteSets {
         if let Some(request) = self.request.take()
             && self.may_land
         {
-            self.earlier.push((refused, into_result(request)));
+            self.earlier.push((refused, into_result_json(request)));
         }
         self.may_land = false;
         let number = self.number;
@@ -201,7 +201,7 @@ impl WriteSets {
             data: self
                 .request
                 .take()
-                .and_then(into_result)
+                .and_then(into_result_json)
                 .or_else(|| self.unrecorded.take()),
             write_set: self.current,
         }
@@ -211,7 +211,7 @@ impl WriteSets {
     /// The stored result `data` tells which write set was applied: the current one if it may have
     /// been applied and its result matches, and otherwise the latest earlier one that matches.
     pub(super) fn already_committed(&mut self, data: Option<String>) -> Success {
-        let last = self.request.take().and_then(into_result);
+        let last = self.request.take().and_then(into_result_json);
         let write_set = if self.may_land && is_same(&last, &data) {
             self.current
         } else {
@@ -233,6 +233,6 @@ fn is_same(result: &Option<String>, stored: &Option<String>) -> bool {
     result == stored || canonical(result).is_some_and(|form| Some(form) == canonical(stored))
 }
 
-fn into_result(mut request: Arc<CommitRequest>) -> Option<String> {
+fn into_result_json(mut request: Arc<CommitRequest>) -> Option<String> {
     Arc::make_mut(&mut request).completion.as_mut()?.data.take()
 }

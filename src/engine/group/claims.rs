@@ -41,7 +41,7 @@ impl Engine {
             return;
         }
         let budget = RetryBudget::until(self.group_until(deadlines), self.clock.as_ref());
-        let requests: Vec<ClaimRequest> = group.iter().map(|one| one.request.clone()).collect();
+        let requests: Vec<ClaimRequest> = group.iter().map(|claim| claim.request.clone()).collect();
         count_request(&group);
         let answer = AssertUnwindSafe(self.store.claim_group(&requests)).catch_unwind();
         let answers = match budget.call(answer).await {
@@ -91,7 +91,7 @@ impl Engine {
         }
         let ids: Vec<&str> = refused
             .iter()
-            .map(|one| one.request.record_id.as_str())
+            .map(|claim| claim.request.record_id.as_str())
             .collect();
         count_request(&refused);
         let answer = AssertUnwindSafe(self.store.read_group(&ids)).catch_unwind();

@@ -75,7 +75,8 @@ impl Engine {
         } = packed;
         // A single commit goes back to its attempt, which takes the locks itself.
         let _locks = if group.len() > 1 {
-            let (until, clock) = (self.group_until(deadlines), self.clock.as_ref());
+            let until = self.group_until(deadlines);
+            let clock = self.clock.as_ref();
             let no_turn = &mut HeldLocks::default();
             locks.for_commit(items, no_turn, until, clock).await
         } else {
@@ -172,7 +173,7 @@ impl Engine {
             failures += 1;
             // I6. The cause may be an item or a table that only one of the commits writes. After a
             // few tries the group is split, so that the other commits can succeed.
-            let may_be_of_one = if is_conflict_on_sum(summed, &error) {
+            let may_be_one_members_fault = if is_conflict_on_sum(summed, &error) {
                 // C3. Separate commits would meet each other on the item, and split the sums of
                 // other invocations in turn.
                 !(0..group.len()).all(|member| summed.is_summed(member))
@@ -185,7 +186,7 @@ impl Engine {
             // A sum gets more attempts, because to split it multiplies the writes to a busy item.
             let keeps_sums = summed.has_sums() && error.failure().is_contention();
             let has_failed_enough = failures > MAX_ROUNDS && !keeps_sums;
-            if may_be_of_one && (has_failed_enough || together.is_over()) {
+            if may_be_one_members_fault && (has_failed_enough || together.is_over()) {
                 return GroupAnswer::Undecided(error);
             }
             if !error.failure().is_worth_retrying()

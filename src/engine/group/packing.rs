@@ -26,8 +26,10 @@ const MAX_MISSES: u32 = 8;
 /// that it writes is unknown.
 pub(super) fn pack(waiting: Vec<WaitingCommit>, engine: &Engine, locks: &ItemLocks) -> Vec<Packed> {
     // I6. Commits whose items are locked are packed separately, so that the others do not wait.
-    let (mut free, mut locked) = (Packing::new(), Packing::new());
-    let (mut of_free, mut of_locked) = (Vec::new(), Vec::new());
+    let mut free = Packing::new();
+    let mut locked = Packing::new();
+    let mut free_groups = Vec::new();
+    let mut locked_groups = Vec::new();
     for commit in waiting {
         let writes = &commit.request.writes;
         let actions = writes.iter().map(|write| {
@@ -39,8 +41,8 @@ pub(super) fn pack(waiting: Vec<WaitingCommit>, engine: &Engine, locks: &ItemLoc
         let actions: Option<Vec<_>> = actions.collect();
         let items = || actions.iter().flatten().map(|action| action.item);
         let (packing, groups) = match items().any(|item| locks.is_locked(item)) {
-            false => (&mut free, &mut of_free),
-            true => (&mut locked, &mut of_locked),
+            false => (&mut free, &mut free_groups),
+            true => (&mut locked, &mut locked_groups),
         };
         let at = packing.place(Size::measure(&commit.request), actions.as_deref());
         groups.resize_with(packing.transactions(), Packed::default);
@@ -49,8 +51,8 @@ pub(super) fn pack(waiting: Vec<WaitingCommit>, engine: &Engine, locks: &ItemLoc
             group.commits.push(commit);
         }
     }
-    of_free.append(&mut of_locked);
-    of_free
+    free_groups.append(&mut locked_groups);
+    free_groups
 }
 
 /// How much a commit uses of DynamoDB's limits for one transaction.
@@ -162,7 +164,7 @@ impl<I: Clone + Eq + Hash> Packing<I> {
                 if plan.misses == MAX_MISSES {
                     self.open.remove(&at);
                 }
-            } else if let Some(action) = actions.iter().find(|one| plan.conflicts_with(one)) {
+            } else if let Some(action) = actions.iter().find(|action| plan.conflicts_with(action)) {
                 self.resume_at.insert(action.clone(), from);
             } else {
                 plan.size = joined;
@@ -190,10 +192,10 @@ mod tests {
 
     /// Packs commits with these items, checks the work and each transaction, and counts them.
     #[track_caller]
-    fn transactions(items_of: impl Fn(usize) -> Vec<usize>) -> usize {
+    fn transactions(commit_items: impl Fn(usize) -> Vec<usize>) -> usize {
         let mut packing = Packing::new();
         let mut written = BTreeSet::new();
-        for items in (0..COMMITS).map(items_of) {
+        for items in (0..COMMITS).map(commit_items) {
             let size = Size {
                 actions: 1 + items.len(),
                 bytes: 0,

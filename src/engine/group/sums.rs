@@ -79,11 +79,11 @@ impl SummedGroup {
             answer => return answer,
         };
         let mut answers = answers.into_iter();
-        let of_members: Vec<_> = (self.positions.iter())
+        let member_answers: Vec<_> = (self.positions.iter())
             .map(|positions| Some(with_positions(answers.next()??, positions)))
             .collect();
-        if of_members.iter().any(Option::is_some) {
-            return GroupAnswer::Canceled(of_members);
+        if member_answers.iter().any(Option::is_some) {
+            return GroupAnswer::Canceled(member_answers);
         }
         match answers.next().flatten() {
             Some(CommitAnswer::Failed(error)) => GroupAnswer::Failed(error),
@@ -99,18 +99,21 @@ fn increments_by_item<'c>(
 ) -> Vec<Vec<(Place, &'c Write)>> {
     // The lists keep the order of the commits, so that a seed of the simulation repeats.
     let mut lists: Vec<Vec<_>> = Vec::new();
-    let mut list_of_item = HashMap::new();
+    let mut list_by_item = HashMap::new();
     for (member, commit) in commits.iter().enumerate() {
         if !commit.writes.iter().any(Write::can_be_summed) {
             continue;
         }
         let items = item_id::touched(&commit.writes, keys);
         for (at, (write, item)) in commit.writes.iter().zip(items).enumerate() {
-            let Some(item) = item.filter(|_| write.can_be_summed()) else {
+            let Some(item) = item else {
                 continue;
             };
+            if !write.can_be_summed() {
+                continue;
+            }
             let increment = ((member, at), write);
-            let list = *list_of_item.entry(item).or_insert(lists.len());
+            let list = *list_by_item.entry(item).or_insert(lists.len());
             match lists.get_mut(list) {
                 Some(list) => list.push(increment),
                 None => lists.push(vec![increment]),
