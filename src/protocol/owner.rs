@@ -94,10 +94,8 @@ mod tests {
     #[test]
     fn each_kind_is_compared_only_if_both_sides_have_it() {
         let stored = token(Some("orders"), Some("alice"));
-        let (mut held, mut released) = (
-            Record::new(Status::InProgress),
-            Record::new(Status::InProgress),
-        );
+        let mut held = Record::new(Status::InProgress);
+        let mut released = Record::new(Status::InProgress);
         released.origin = Some(FencingToken::new(format!("{}/2@steps:1", stored.as_str())));
         held.token = Some(stored);
         for (consumer, client, expected) in [

@@ -99,8 +99,8 @@ impl Record {
     /// Returns whether the record is completed, and is kept for as long as SQS can keep a message
     /// that it has now. A message with another payload can then never succeed (I6).
     pub(crate) fn outlasts_queue(&self, now: Moment) -> bool {
-        let end_of_message = Retention::QUEUE_MAX.expiration(now.seconds);
-        self.is_completed() && self.expiration.is_none_or(|end| end >= end_of_message)
+        let message_end = Retention::QUEUE_MAX.expiration(now.seconds);
+        self.is_completed() && self.expiration.is_none_or(|end| end >= message_end)
     }
 
     /// Returns whether the attempt with this token claimed the record, or completed it (I2, I8).

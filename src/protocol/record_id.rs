@@ -105,10 +105,10 @@ pub(crate) fn spells_none(id: &str) -> bool {
     NONE.contains(&id)
 }
 
-pub(crate) fn missing_key(what: &str) -> Error {
+pub(crate) fn missing_key(reason: &str) -> Error {
     Error::new(
         ErrorKind::MissingKey,
-        format!("no idempotency key: {what}; {FIX}"),
+        format!("no idempotency key: {reason}; {FIX}"),
     )
 }
 

@@ -116,7 +116,7 @@ impl ClaimRequest {
             return Refusal::PayloadMismatch;
         }
         let has_steps = self.steps != ClaimedSteps::None;
-        refuse_other_attempt(record, fingerprint, unheld(record, self.now, has_steps))
+        classify_foreign_record(record, fingerprint, unheld(record, self.now, has_steps))
     }
 }
 
@@ -210,14 +210,14 @@ fn finished(
         Status::InProgress if in_progress == Refusal::LeaseLost => in_progress,
         _ => match record.other_owner(mine) {
             Some(kind) => Refusal::OtherOwner(kind),
-            None => refuse_other_attempt(record, fingerprint, in_progress),
+            None => classify_foreign_record(record, fingerprint, in_progress),
         },
     }
 }
 
 /// Returns what another attempt's record means for this attempt: a payload mismatch, a duplicate,
 /// or `in_progress` if the record is not completed.
-fn refuse_other_attempt(
+fn classify_foreign_record(
     record: &Record,
     fingerprint: Option<&Fingerprint>,
     in_progress: Refusal,

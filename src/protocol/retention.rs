@@ -11,7 +11,7 @@ const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 /// use std::time::Duration;
 ///
 /// assert_eq!(Retention::default(), Retention::days(60));
-/// assert_eq!(Retention::from(Duration::from_secs(3600)), Retention::hours(1));
+/// assert_eq!(Retention::from(Duration::from_hours(1)), Retention::hours(1));
 /// ```
 ///
 /// **Keep records for longer than any message can take to come back.** If a message arrives after

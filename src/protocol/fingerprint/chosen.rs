@@ -109,7 +109,8 @@ impl ChosenPart {
         };
         Fingerprint::from_json(Scheme::Fields(wrapper, pointers), &json).map_err(|error| {
             let pointers: Vec<String> = pointers.iter().map(Pointer::to_string).collect();
-            let (pointers, fault) = (pointers.join(" or "), json::describe(&error));
+            let pointers = pointers.join(" or ");
+            let fault = json::describe(&error);
             Error::new(
                 ErrorKind::InvalidKey,
                 format!("the value at {pointers} of the body has no fingerprint: {fault}"),

@@ -246,9 +246,9 @@ fn read() {
     let rejected = "any: rejected";
     let wait = "any: another failure";
     let before = "refused claim, look: another record";
-    let of_commit = "refused commit: a record";
+    let commit_row = "refused commit: a record";
     let nothing = "outcome: no record, a free one, or an unreadable one";
-    let of_release = "refused release: any";
+    let release_row = "refused release: any";
     let rows: Vec<(&str, ReadFor, Result<ObservedRecord, Failure>, Next)> = vec![
         (rejected, RefusedClaim, Err(Rejected), Next::Release),
         (rejected, Look, Err(Rejected), CAUSE),
@@ -325,13 +325,13 @@ fn read() {
             failed(Why::RecordGone, true),
         ),
         (
-            of_commit,
+            commit_row,
             RefusedCommit,
             shown(AlreadyApplied),
             Next::End(End::AlreadyCommitted),
         ),
         (
-            of_commit,
+            commit_row,
             RefusedCommit,
             shown(LeaseLost),
             failed(Why::LeaseLost, true),
@@ -372,19 +372,19 @@ fn read() {
         ("outcome: `COMPLETED`", Outcome, shown(Duplicate), duplicate),
         ("outcome: `INPROGRESS`", Outcome, shown(InProgress), UNKNOWN),
         (
-            of_release,
+            release_row,
             RefusedRelease,
             Ok(ObservedRecord::Nothing),
             CAUSE,
         ),
         (
-            of_release,
+            release_row,
             RefusedRelease,
             Ok(ObservedRecord::Unreadable),
             UNKNOWN,
         ),
         (
-            of_release,
+            release_row,
             RefusedRelease,
             shown(AlreadyApplied),
             Next::End(End::AlreadyCommitted),
@@ -412,7 +412,8 @@ fn handler() {
     let refused = "a transaction, and a step that was refused, or whose result can't be read";
     let not = "an error, a panic, out of time, a transaction over the limits or against V1 or V2";
     let commit = Next::Commit(WriteSet::First);
-    let (unclaimed, read) = ("anything else, at commit", Next::Read(ReadFor::Outcome));
+    let unclaimed = "anything else, at commit";
+    let read = Next::Read(ReadFor::Outcome);
     let rows = [
         (worked, Mode::ClaimFirst, Handled::Ready, commit),
         (worked, Mode::ClaimAtCommit, Handled::Ready, commit),
@@ -437,7 +438,7 @@ fn step() {
     let held = StepReply::Recorded { is_held: true };
     let lost = StepReply::Recorded { is_held: false };
     let refused = |refusal| StepReply::Refused(record(refusal));
-    let of_commit = "refused: a record";
+    let commit_row = "refused: a record";
     let rows = [
         ("recorded, and the key is mine", held, Next::Handle),
         (
@@ -450,8 +451,8 @@ fn step() {
             StepReply::Refused(ObservedRecord::Nothing),
             Next::Read(ReadFor::RefusedCommit),
         ),
-        (of_commit, refused(Duplicate), Next::End(End::Duplicate)),
-        (of_commit, refused(LeaseLost), failed(Why::LeaseLost, true)),
+        (commit_row, refused(Duplicate), Next::End(End::Duplicate)),
+        (commit_row, refused(LeaseLost), failed(Why::LeaseLost, true)),
         ("rejected", StepReply::Failed(Rejected), Next::Release),
         ("another failure", StepReply::Failed(Unknown), Next::Wait),
         (
