@@ -70,12 +70,11 @@ impl Attempt {
     /// [`Claim::First`](crate::Claim::First), so that only one handler at a time runs for a message.
     ///
     /// The key is a hash of the consumer's name, the message's key and `call`. Read
-    /// `docs/steps.md#the-downstream-key` if two stacks share one account at the provider, and
-    /// `docs/steps.md#write-the-client-of-your-provider` if a message's key can recur.
+    /// `docs/steps.md#the-downstream-key` if two stacks share one account at the provider, or if the
+    /// provider accepts only shorter keys. Read `docs/steps.md#write-the-client-of-your-provider` if a
+    /// message's key can recur.
     ///
-    /// No upgrade of the crate changes this key. If your provider accepts only shorter keys, send
-    /// `&key[..32]`, and do not change that length while messages are unfinished, because the provider
-    /// would see a new key.
+    /// No upgrade of the crate changes this key.
     ///
     /// The key does not depend on the body. Suppose that an attempt makes its call outside a step and
     /// fails, and that the producer then sends a corrected body with the same key. The provider sees

@@ -35,7 +35,7 @@ impl StepBlocked {
     /// Returns the error for a handler that has not run these steps, although an earlier attempt
     /// has begun them (S4, S9, S10).
     pub(crate) fn skipped(steps: &[StepName]) -> Self {
-        let rule = if steps.iter().any(|step| step.is_of_run) {
+        let rule = if steps.iter().any(|step| step.is_from_nested_run) {
             "call that `run` again, with the same key"
         } else {
             "run the same steps in the same order"

@@ -272,7 +272,7 @@ impl StepContext {
             text,
             location,
             is_shown: self.shows_names,
-            is_of_run: false,
+            is_from_nested_run: false,
         }
     }
 

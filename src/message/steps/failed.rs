@@ -10,7 +10,7 @@ use super::{RunFailure, StepBlocked, StepContext, StepName};
 impl StepContext {
     /// Returns the error that blocks this step's call because a step has failed (S8.1). A step that
     /// has failed itself may be repeated, unless a step of a surrounding handler has failed, too.
-    pub(super) fn step_refusal_after_failure(&self, step: &StepName) -> Option<StepBlocked> {
+    pub(super) fn why_step_is_blocked_by_failure(&self, step: &StepName) -> Option<StepBlocked> {
         let is_made_again = self.step_states()?.has_failed(&step.text);
         if is_made_again {
             self.parent()?.refusal_after_failure(step)

@@ -113,8 +113,8 @@ pub struct StepTimes {
     pub allowed_again: Option<u64>,
 }
 
-/// Returns the name without the time of the step's label of this `kind`: [`BEGUN`] or [`AGAIN`].
-fn make_label(kind: &str, name: &str) -> String {
+/// Leaves out the label's time. `kind` is [`BEGUN`] or [`AGAIN`].
+fn label_name(kind: &str, name: &str) -> String {
     format!("{kind}{:.32}", sha256(name))
 }
 
@@ -124,7 +124,7 @@ fn find_labels<'s>(
     kind: &str,
     name: &str,
 ) -> impl Iterator<Item = (Option<u64>, &'s String)> + use<'s> {
-    let label = make_label(kind, name);
+    let label = label_name(kind, name);
     let from_label = stored.range(label.clone()..);
     from_label.map_while(move |(entry, json)| {
         let time = entry.strip_prefix(&label)?.strip_prefix('#');
@@ -140,7 +140,7 @@ fn encode_value(name: &str, end: StepEnd) -> String {
 /// This entry is written before the step's call (S7.1).
 pub(super) fn begun_entry(name: &str, first_call: Option<u64>) -> (String, String) {
     let time = first_call.map(|seconds| format!("#{seconds}"));
-    let entry = make_label(BEGUN, name) + time.as_deref().unwrap_or_default();
+    let entry = label_name(BEGUN, name) + time.as_deref().unwrap_or_default();
     (entry, encode_value(name, StepEnd::Open))
 }
 
@@ -200,12 +200,12 @@ fn mentioned(stored: &StepResults) -> impl Iterator<Item = String> {
 
 /// Returns the times of a step, or `None` if no attempt has begun it.
 pub(super) fn times(stored: &StepResults, name: &str) -> Option<StepTimes> {
-    let of_kind = |kind| find_labels(stored, kind, name).filter_map(|(time, _)| time);
+    let times = |kind| find_labels(stored, kind, name).filter_map(|(time, _)| time);
     mentioned(stored)
         .any(|begun| begun == name)
         .then(|| StepTimes {
-            first_call: of_kind(BEGUN).min(),
-            allowed_again: of_kind(AGAIN).max(),
+            first_call: times(BEGUN).min(),
+            allowed_again: times(AGAIN).max(),
         })
 }
 
@@ -214,8 +214,8 @@ pub(super) fn times(stored: &StepResults, name: &str) -> Option<StepTimes> {
 fn remove_from_label(json: &mut String, name: &str) -> bool {
     let mut value: Value = serde_json::from_str(json).unwrap_or_default();
     let names_others = match &mut value {
-        Value::Array(names) if names.iter().any(|one| one == name) => {
-            names.retain(|one| one != name);
+        Value::Array(names) if names.iter().any(|listed| listed == name) => {
+            names.retain(|listed| listed != name);
             !names.is_empty()
         }
         Value::Object(ends) if ends.contains_key(name) => {
@@ -273,7 +273,7 @@ impl Record {
     pub fn allow_calls_again(&mut self, now: Moment) -> BTreeSet<String> {
         let names = self.steps_without_result();
         for name in &names {
-            let label = make_label(AGAIN, name);
+            let label = label_name(AGAIN, name);
             self.steps.retain(|entry, _| !entry.starts_with(&label));
             let entry = format!("{label}#{}", now.seconds);
             self.steps

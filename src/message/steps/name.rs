@@ -19,7 +19,7 @@ pub(crate) struct StepName {
     /// Whether the name is shown as it is, and not as a hash (`log_keys`).
     pub(super) is_shown: bool,
     /// Whether the step is known from the record of a `run` inside the handler.
-    pub(super) is_of_run: bool,
+    pub(super) is_from_nested_run: bool,
 }
 
 impl StepName {
@@ -29,10 +29,9 @@ impl StepName {
 
     /// Lists the first few of these steps for an error message, and counts the rest.
     pub(crate) fn list(names: &[Self]) -> String {
-        /// The most steps that are listed by name.
-        const MOST: usize = 5;
-        let named: Vec<String> = names.iter().take(MOST).map(Self::to_string).collect();
-        match names.len().saturating_sub(MOST) {
+        const MAX_LISTED: usize = 5;
+        let named: Vec<String> = names.iter().take(MAX_LISTED).map(Self::to_string).collect();
+        match names.len().saturating_sub(MAX_LISTED) {
             0 => named.join(", "),
             more => format!("{} and {more} more", named.join(", ")),
         }
@@ -54,7 +53,7 @@ impl fmt::Display for StepName {
         }
         match self.location {
             Some(location) => write!(f, " at {}:{}", location.file(), location.line()),
-            None if self.is_of_run => f.write_str(" of an unfinished `run`"),
+            None if self.is_from_nested_run => f.write_str(" of an unfinished `run`"),
             None => Ok(()),
         }
     }

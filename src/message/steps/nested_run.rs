@@ -51,7 +51,8 @@ impl StepContext {
     /// Awaits the future of a step's closure. Returns its output, and whether it has called `run`.
     pub(super) async fn calling<T>(self: &Arc<Self>, call: impl Future<Output = T>) -> (T, bool) {
         let call = call.map(|result| (result, CURRENT_STEP_CALL.with(|call| call.has_run.get())));
-        let (step_context, has_run) = (Arc::clone(self), Cell::new(false));
+        let step_context = Arc::clone(self);
+        let has_run = Cell::new(false);
         CURRENT_STEP_CALL
             .scope(
                 StepCall {

@@ -12,10 +12,9 @@ use super::{RecordedSteps, StepContext, StepName, labels};
 use crate::protocol::hash::sha256;
 use crate::protocol::record::{Moment, Record, StepResults};
 
-/// The most notes that one request removes. An expression of DynamoDB holds 4 KB.
-const MAX_REMOVED_NOTES: usize = 100;
+/// An expression of DynamoDB holds 4 KB.
+const MAX_REMOVED_NOTES_PER_REQUEST: usize = 100;
 
-/// Returns the name of the entry that notes the `run` with this record.
 fn note_name(record_id: &str) -> String {
     format!("{NOTE}{:.32}", sha256(record_id))
 }
@@ -55,7 +54,8 @@ impl RecordedSteps {
     }
 
     fn outdate_note(&self, record_id: &str) {
-        let (note, mut step_states) = (note_name(record_id), self.step_states());
+        let note = note_name(record_id);
+        let mut step_states = self.step_states();
         if step_states.stored.contains_key(&note) {
             step_states.outdated_notes.insert(note);
         }
@@ -69,7 +69,7 @@ impl RecordedSteps {
         let mut step_states = self.step_states();
         let outdated: Vec<String> = (step_states.stored.keys())
             .filter(|note| *note != entry && step_states.outdated_notes.contains(*note))
-            .take(MAX_REMOVED_NOTES)
+            .take(MAX_REMOVED_NOTES_PER_REQUEST)
             .cloned()
             .collect();
         for note in &outdated {
@@ -131,11 +131,11 @@ impl StepContext {
             return Vec::new();
         };
         let names = step_states.unreached_runs.values().flatten();
-        let of_run = |name: &String| StepName {
-            is_of_run: true,
+        let run_step = |name: &String| StepName {
+            is_from_nested_run: true,
             ..self.name(name.clone(), None)
         };
-        names.map(of_run).collect()
+        names.map(run_step).collect()
     }
 
     /// Returns the steps of this handler and of those around it, if their records are in `table`.

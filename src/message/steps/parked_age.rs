@@ -26,11 +26,12 @@ pub(crate) struct ParkedAge {
 impl ParkedAge {
     /// Returns whether a `run` with this retention may have had a record that has since expired.
     /// With the longest retention, the user says that no such `run` is left in the handler.
-    pub(super) fn may_have_outlasted(&self, of_run: Retention) -> bool {
-        let of_builder = self.retention.unwrap_or(FORMER_DEFAULT);
-        let kept = of_builder.min(of_run).as_secs();
+    pub(super) fn may_have_outlasted(&self, run_retention: Retention) -> bool {
+        let builder_retention = self.retention.unwrap_or(FORMER_DEFAULT);
+        let kept = builder_retention.min(run_retention).as_secs();
         let limit = kept.saturating_sub(MARGIN.as_secs());
-        of_builder.max(of_run) < Retention::LONGEST && self.seconds.is_none_or(|age| age > limit)
+        builder_retention.max(run_retention) < Retention::LONGEST
+            && self.seconds.is_none_or(|age| age > limit)
     }
 
     /// Returns why a `run` without a record may not begin.

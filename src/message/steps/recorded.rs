@@ -177,7 +177,8 @@ impl RecordedSteps {
     #[cfg(any(feature = "http", feature = "event"))]
     pub(crate) fn bind(&self, name: &str, value: &str) -> bool {
         let mut step_states = self.step_states();
-        let (name, value) = ([LABEL, name].concat(), written(&value.to_owned()));
+        let name = [LABEL, name].concat();
+        let value = written(&value.to_owned());
         if let Some(stored) = step_states.stored.get(&name) {
             return *stored == value;
         }
@@ -253,11 +254,12 @@ impl RecordedSteps {
     ) -> Result<String, HandlerError> {
         let result = self.step_states().fitting(name, result);
         self.send(name.clone(), result).await.ok_or_else(|| {
-            let what = format!("the attempt ended before {name} did, so its call may be repeated");
+            let problem =
+                format!("the attempt ended before {name} did, so its call may be repeated");
             // Only a step in a spawned task can outlive its attempt. Its error may never be read,
             // so it is logged as well.
-            tracing::warn!("{what}; await each step in the handler");
-            what.into()
+            tracing::warn!("{problem}; await each step in the handler");
+            problem.into()
         })
     }
 

@@ -229,7 +229,7 @@ impl StepStates {
     /// result has to be saved, because the call was made, even if the step has got labels in the
     /// meantime. So the step's own name does not count here, and neither do the first 6 KB of labels.
     pub(super) fn fitting(&mut self, name: &StepName, result: String) -> String {
-        let uncounted = self.label_bytes().min(UNCOUNTED_LABEL_BYTES);
+        let uncounted = self.stored_label_bytes().min(UNCOUNTED_LABEL_BYTES);
         let result = if self.used_bytes() - uncounted + result.len() <= MAX_STORED_BYTES {
             result
         } else {
@@ -328,8 +328,7 @@ impl StepStates {
         self.used_bytes() + bytes <= MAX_STORED_BYTES
     }
 
-    /// Returns the size of the labels that the record has.
-    fn label_bytes(&self) -> usize {
+    fn stored_label_bytes(&self) -> usize {
         let entries = self.stored.iter();
         let labels = entries.filter(|(entry, _)| entry.starts_with(LABEL));
         labels.map(|(entry, json)| entry.len() + json.len()).sum()

@@ -68,7 +68,8 @@ impl OpenStep {
         F: FnOnce(String) -> Fut,
         Fut: Future<Output = Result<T, E>>,
     {
-        let (step_context, name) = (&self.step_context, &self.name);
+        let step_context = &self.step_context;
+        let name = &self.name;
         step_context.with_state(|state| state.has_made_step = true);
         step_context.refuse_if_nested(name)?;
         step_context.yield_if_needed().await;
@@ -164,7 +165,7 @@ impl OpenStep {
             step_context, name, ..
         } = self;
         let refusal = step_context.why_blocked(name);
-        let after_failure = step_context.step_refusal_after_failure(name);
+        let after_failure = step_context.why_step_is_blocked_by_failure(name);
         let Some(mut step_states) = step_context.step_states() else {
             return Ok(());
         };

@@ -19,7 +19,7 @@ pub(crate) struct StepSummary {
     /// Steps that have failed with a permanent error are left out.
     no_result: Vec<StepName>,
     /// The steps of the unfinished `run`s that this attempt has not reached.
-    of_runs: Vec<StepName>,
+    in_unreached_runs: Vec<StepName>,
     /// Whether the lists show hashes instead of names.
     hides_names: bool,
     /// Whether there may be calls that these lists do not show: a nested `run`, or a call with a
@@ -32,7 +32,7 @@ impl StepSummary {
         self.done.is_empty()
             && self.skipped.is_empty()
             && self.no_result.is_empty()
-            && self.of_runs.is_empty()
+            && self.in_unreached_runs.is_empty()
             && !self.other_calls
     }
 
@@ -54,7 +54,10 @@ impl fmt::Display for StepSummary {
                 &self.no_result,
                 "may have taken effect, although no result is known",
             ),
-            (&self.of_runs, "may have taken effect in an earlier attempt"),
+            (
+                &self.in_unreached_runs,
+                "may have taken effect in an earlier attempt",
+            ),
         ];
         let mut facts: Vec<String> = steps
             .iter()
@@ -89,7 +92,7 @@ impl StepContext {
             done,
             skipped,
             no_result,
-            of_runs: self.unreached_run_steps(),
+            in_unreached_runs: self.unreached_run_steps(),
             hides_names: !self.shows_names,
             other_calls: self.has_taken_key() || self.has_run_with_effect(),
         }

@@ -91,18 +91,17 @@ impl StepContext {
         let waker = Waker::from(Arc::clone(&probe));
         let polled = handler.poll_unpin(&mut Context::from_waker(&waker));
         self.with_waiting(|waiting| {
-            let of_steps = waiting
+            let polled_steps = waiting
                 .steps
                 .values()
                 .filter(|(_, kept)| kept.will_wake(&waker));
-            let of_steps: Vec<_> = of_steps.map(|(step, _)| step.clone()).collect();
+            let polled_steps: Vec<_> = polled_steps.map(|(step, _)| step.clone()).collect();
             // `probe` and `waker` are the two other references.
-            let is_stuck = Arc::strong_count(&probe) == of_steps.len() + 2
+            let is_stuck = Arc::strong_count(&probe) == polled_steps.len() + 2
                 && !probe.is_woken.load(Ordering::SeqCst);
-            if let Some(step) = of_steps
-                .into_iter()
-                .next()
-                .filter(|_| is_stuck && polled.is_pending())
+            if is_stuck
+                && polled.is_pending()
+                && let Some(step) = polled_steps.into_iter().next()
             {
                 waiting.stuck_step = Some(step);
                 waiting.wake_all();

@@ -14,7 +14,7 @@ use crate::runtime::mutex::locked;
 const HOUR: u64 = 60 * 60;
 
 /// An hour less than the day for which most providers remember a key.
-const DEFAULT: Duration = Duration::from_secs(23 * HOUR);
+const DEFAULT: Duration = Duration::from_hours(23);
 
 /// The window of one step. The user sets it on a future that has already been created, so that
 /// future and its [`Step`](super::Step) share the value.
@@ -85,7 +85,8 @@ fn why_overdue(steps: &RecordedSteps, name: &str, window: Duration) -> Option<St
     };
     let age = Duration::from_secs(steps.now_seconds().saturating_sub(opened));
     (age >= window).then(|| {
-        let (window, age) = (in_words(window), in_words(age));
+        let window = in_words(window);
+        let age = in_words(age);
         format!("its window of {window} opened {age} ago")
     })
 }
