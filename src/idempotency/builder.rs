@@ -21,8 +21,8 @@ use crate::trace::TracePropagator;
 use crate::transaction::item_id::KeyAttributes;
 use crate::transaction::row::Routes;
 
-/// The shortest retention that is accepted. A shorter one is probably a mistake of units.
-const MIN_RETENTION: Duration = Duration::from_secs(16 * 60);
+/// A shorter retention is probably a mistake of units.
+const MIN_RETENTION: Duration = Duration::from_mins(16);
 
 /// The longest time that one redelivery can take. A shorter retention gets a warning, because the
 /// record could expire before the message comes back. SQS hides a message for up to 12 hours, and
@@ -225,7 +225,7 @@ impl IdempotencyBuilder {
     /// ```
     /// # use std::time::Duration;
     /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
-    /// let builder = builder.min_lease(Duration::from_secs(60));
+    /// let builder = builder.min_lease(Duration::from_mins(1));
     /// # }
     /// ```
     ///

@@ -98,7 +98,7 @@ impl Outbox {
     }
 }
 
-/// Returns the value of a variable. An empty variable counts as not set.
+/// An empty variable counts as not set.
 fn read_variable(variable: &str) -> Option<String> {
     let value = std::env::var_os(variable)?;
     Some(value.to_string_lossy().trim().to_owned()).filter(|value| !value.is_empty())

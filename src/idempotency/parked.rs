@@ -67,11 +67,11 @@ pub(super) struct Redrive {
 
 impl Redrive {
     /// Returns `None` unless `key` is a redrive key. Removes the suffix [`UNMARKED`] from the key.
-    pub(super) fn from_key(key: &mut RecordKey, consumer: &str) -> Option<Self> {
+    pub(super) fn take_from_key(key: &mut RecordKey, consumer: &str) -> Option<Self> {
         let RecordKey::Own(key) = key else {
             return None;
         };
-        let plain = key.strip_suffix(UNMARKED).unwrap_or(key);
+        let plain = key.trim_suffix(UNMARKED);
         let record_id = Namespace::Messages.record_id(consumer, plain.strip_suffix(REDRIVE)?);
         let is_unmarked = plain.len() < key.len();
         key.truncate(plain.len());
@@ -203,7 +203,7 @@ impl Shared {
         record: Option<&Record>,
         now: Moment,
     ) -> Result<(), Error> {
-        let what = match record {
+        let problem = match record {
             Some(record) if record.is_completed() && record.is_unlike_parked() => format!(
                 "the message of this redrive key was not parked and has already taken effect, so \
                  nothing was written. If this is new work, choose a key that does not end in \
@@ -224,7 +224,7 @@ impl Shared {
                 consumer = self.consumer
             ),
         };
-        Err(Error::new(ErrorKind::InvalidKey, what))
+        Err(Error::new(ErrorKind::InvalidKey, problem))
     }
 
     /// Fails if a `run` inside a reprocessed handler has no record, although it may have had one

@@ -150,12 +150,12 @@ impl Shared {
         if self.mode != Mode::ByVersion {
             return Ok(());
         }
-        let what = format!(
+        let text = format!(
             "{feature} needs idempotency records, and `Claim::ByVersion` keeps none, so nothing was \
              run. Do without it, or use an `Idempotency` with another mode for this handler. \
              More: docs/by-version.md#what-works-without-records"
         );
-        Err(Error::new(ErrorKind::Configuration, what))
+        Err(Error::new(ErrorKind::Configuration, text))
     }
 
     /// Fails unless the user has set the retention, which a Powertools key needs. Powertools forgets
@@ -185,11 +185,11 @@ impl Shared {
         if !self.engine.steps {
             return Ok(());
         }
-        let what = format!(
+        let text = format!(
             "the service has steps but no key, so nothing was run: a redrive by SQS gives a message a \
              new id, and its calls would take effect again. {advice}"
         );
-        Err(Error::new(ErrorKind::Configuration, what))
+        Err(Error::new(ErrorKind::Configuration, text))
     }
 
     /// Builds the report of a finished attempt. `protection` and `why_unprotected` are what
