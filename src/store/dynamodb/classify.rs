@@ -81,8 +81,7 @@ where
     let description = redact::describe(code, error.message(), *may_be_record_key);
     let reasons = error
         .as_service_error()
-        .map(|error| throttling::describe(error))
-        .unwrap_or_default();
+        .map_or_default(|error| throttling::describe(error));
     StoreError::new(failure, format!("{request} failed: {description}{reasons}"))
         .with_fault(redact::setup_fault(code, error.message()))
         .with_request_id(error.request_id())
@@ -270,11 +269,11 @@ pub(super) fn canceled(
         .filter(|at| failed_condition(*at))
         .map(|at| at - writes_from)
         .collect();
-    let doubt_of = |&at: &usize| {
+    let doubt_at = |&at: &usize| {
         let stored = reasons.get(at + writes_from)?.item();
         Some((at, writes.get(at)?.doubt(stored)?))
     };
-    let mut doubts: Vec<_> = failed.iter().filter_map(doubt_of).collect();
+    let mut doubts: Vec<_> = failed.iter().filter_map(doubt_at).collect();
     let busy = |code: &str| match code {
         "None" | "ConditionalCheckFailed" => Some(None),
         "TransactionConflict" => Some(Some(Failure::Conflict)),
@@ -283,8 +282,8 @@ pub(super) fn canceled(
     };
     // Returns whether a conflict or throttling has kept DynamoDB from evaluating such a write.
     let is_any_busy = |is_wanted: &dyn Fn(&Write) -> bool| {
-        let mut of_writes = writes.iter().zip(codes.iter().skip(writes_from));
-        of_writes.any(|(write, code)| is_wanted(write) && busy(code).flatten().is_some())
+        let mut write_codes = writes.iter().zip(codes.iter().skip(writes_from));
+        write_codes.any(|(write, code)| is_wanted(write) && busy(code).flatten().is_some())
     };
     // Returns whether the item of such a guard has the message's version or a newer one.
     let is_reached = |is_wanted: fn(&Write) -> bool| {
@@ -320,7 +319,10 @@ pub(super) fn canceled(
         return Some(CommitAnswer::ConditionFailed { failed, doubts });
     }
     let busy: Vec<_> = codes.iter().map(|code| busy(code)).collect::<Option<_>>()?;
-    let first = |failure| Some((failure, busy.iter().position(|one| *one == Some(failure))?));
+    let first = |failure| {
+        let at = busy.iter().position(|found| *found == Some(failure))?;
+        Some((failure, at))
+    };
     let (failure, at) = first(Failure::Conflict).or_else(|| first(Failure::Throttled))?;
     let error = contended(failure, at.checked_sub(writes_from), writes, layout);
     Some(CommitAnswer::Failed(error))

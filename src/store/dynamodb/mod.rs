@@ -248,7 +248,8 @@ impl DynamoDbStore {
         let mut may_be_record_key = false;
         for request in requests {
             let mut completions = request.completion.iter();
-            may_be_record_key |= completions.any(|one| one.condition != CompletionCondition::Held);
+            may_be_record_key |=
+                completions.any(|completion| completion.condition != CompletionCondition::Held);
             tables.extend(request.completion.iter().map(|_| &*self.layout.table));
             tables.extend(request.writes.iter().map(Write::table));
         }

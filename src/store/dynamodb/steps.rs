@@ -93,14 +93,15 @@ impl DynamoDbStore {
         }
         // This has to agree with `Record::other_owner`.
         for (number, (kind, owner)) in claim.token.owners().enumerate() {
-            let (of_kind, mine) = (format!(":kind{number}"), format!(":owner{number}"));
+            let kind_placeholder = format!(":kind{number}");
+            let mine = format!(":owner{number}");
             for stored in ["#token", "#origin"] {
                 condition += &format!(
-                    " AND (contains({stored}, {mine}) OR NOT contains({stored}, {of_kind}))"
+                    " AND (contains({stored}, {mine}) OR NOT contains({stored}, {kind_placeholder}))"
                 );
             }
             request = request
-                .expression_attribute_values(of_kind, text(kind.prefix()))
+                .expression_attribute_values(kind_placeholder, text(kind.prefix()))
                 .expression_attribute_values(mine, text(owner));
         }
         condition += ")";
@@ -182,7 +183,7 @@ impl DynamoDbStore {
             .return_values_on_condition_check_failure(ReturnValuesOnConditionCheckFailure::AllOld)
     }
 
-    async fn send_update(&self, request: UpdateItemFluentBuilder, what: &str) -> UpdateOutcome {
+    async fn send_update(&self, request: UpdateItemFluentBuilder, action: &str) -> UpdateOutcome {
         let error = match request.send().await {
             Ok(output) => return UpdateOutcome::Applied(output.attributes.unwrap_or_default()),
             Err(error) => error,
@@ -192,7 +193,7 @@ impl DynamoDbStore {
         {
             return UpdateOutcome::Refused(self.parse_record(refusal.item()));
         }
-        UpdateOutcome::Failed(classify::store_error(&self.record_context(what), error))
+        UpdateOutcome::Failed(classify::store_error(&self.record_context(action), error))
     }
 }
 
