@@ -124,8 +124,11 @@ pub(crate) fn log(span: &Span, report: &Report, log_keys: bool) {
 
 /// Returns the record id that a log line has to carry itself, because the span is disabled.
 fn record_id_without_span<'r>(span: &Span, report: &'r Report, log_keys: bool) -> Option<&'r str> {
-    let record_id = report.record_id.as_deref();
-    record_id.filter(|_| span.is_disabled() && log_keys)
+    if span.is_disabled() && log_keys {
+        report.record_id.as_deref()
+    } else {
+        None
+    }
 }
 
 /// Returns whether an error of this kind is a mistake in the request, which only its sender can
@@ -147,6 +150,11 @@ fn log_line(span: &Span, report: &Report, error: Option<&str>, log_keys: bool) {
     // The line of a `run` says "call". If it said "message", a `run` inside a handler would look
     // like the outcome of that handler's message.
     let subject = report.source.map_or("call", |_| "message");
+    let message_id = if span.is_disabled() {
+        report.message_id.as_deref()
+    } else {
+        None
+    };
     // A macro, because `tracing` fixes the level at the call site.
     macro_rules! line {
         ($level:expr) => {
@@ -155,7 +163,7 @@ fn log_line(span: &Span, report: &Report, error: Option<&str>, log_keys: bool) {
                 $level,
                 outcome = report.outcome.as_str(),
                 reason = report.reason.map(Reason::as_str),
-                messaging.message.id = report.message_id.as_deref().filter(|_| span.is_disabled()),
+                messaging.message.id = message_id,
                 record_id = record_id_without_span(span, report, log_keys),
                 alternative = report.alternative,
                 error,

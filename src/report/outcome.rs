@@ -160,7 +160,6 @@ impl fmt::Display for Reason {
     }
 }
 
-/// Returns the outcome and the reason for an error.
 pub(crate) fn classify_error(error: &Error) -> (Outcome, Option<Reason>) {
     let reason = match error.kind() {
         ErrorKind::InProgress => return (Outcome::InProgress, None),
