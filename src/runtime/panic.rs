@@ -12,7 +12,6 @@ use tracing::Span;
 
 use crate::error::cut_for_log;
 
-/// Returns the text that user code panicked with.
 pub(crate) fn message(panic: &(dyn Any + Send)) -> &str {
     panic
         .downcast_ref::<&str>()
@@ -40,24 +39,24 @@ pub(crate) fn drop_payload(panic: Box<dyn Any + Send>) {
 }
 
 /// Drops a value whose destructor may run user code. A panic in the destructor is logged in the
-/// current span, with `what` as the value's name, and changes no outcome.
-pub(crate) fn drop_contained<T>(value: T, what: &str) {
+/// current span, under `name`, and changes no outcome.
+pub(crate) fn drop_contained<T>(value: T, name: &str) {
     static NO_SPAN: Span = Span::none();
-    drop_contained_in(&NO_SPAN, value, what);
+    drop_contained_in(&NO_SPAN, value, name);
 }
 
 /// Drops a value like [`drop_contained`], and logs a panic in this span.
-pub(crate) fn drop_contained_in<T>(span: &Span, value: T, what: &str) {
+pub(crate) fn drop_contained_in<T>(span: &Span, value: T, name: &str) {
     if let Err(panic) = catch_unwind(AssertUnwindSafe(|| drop(value))) {
-        log_destructor(span, panic, what);
+        log_destructor(span, panic, name);
     }
 }
 
 #[cold]
-fn log_destructor(span: &Span, panic: Box<dyn Any + Send>, what: &str) {
+fn log_destructor(span: &Span, panic: Box<dyn Any + Send>, name: &str) {
     span.in_scope(|| {
         tracing::error!(
-            "a destructor of {what} panicked: {}; the message is not affected",
+            "a destructor of {name} panicked: {}; the message is not affected",
             cut_for_log(message(panic.as_ref()))
         );
     });
