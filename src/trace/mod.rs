@@ -62,11 +62,15 @@ impl TraceContext {
         tracestate: Option<&str>,
     ) -> Self {
         let traceparent = traceparent.and_then(w3c::traceparent);
-        let tracestate = tracestate.filter(|_| traceparent.is_some());
+        let tracestate = if traceparent.is_some() {
+            tracestate.and_then(w3c::tracestate)
+        } else {
+            None
+        };
         Self {
             x_ray: x_ray_header(x_ray, None),
             traceparent,
-            tracestate: tracestate.and_then(w3c::tracestate),
+            tracestate,
         }
     }
 

@@ -17,7 +17,10 @@ pub(super) fn traceparent(text: &str) -> Option<String> {
         let field = fields.next()?;
         (field.len() == length && field.bytes().all(is_digit)).then_some(field)
     };
-    let (version, trace, parent, flags) = (hex(2)?, hex(32)?, hex(16)?, hex(2)?);
+    let version = hex(2)?;
+    let trace = hex(32)?;
+    let parent = hex(16)?;
+    let flags = hex(2)?;
     let is_zero = |id: &str| id.bytes().all(|byte| byte == b'0');
     if version == "ff" || is_zero(trace) || is_zero(parent) {
         return None;
