@@ -119,15 +119,18 @@ fn without_quoted(text: &str) -> Option<String> {
         .filter_map(|words| text.find(words))
         .min()?;
     let (before, rest) = text.split_at_checked(start)?;
+    // Under `flatten`, serde lists no fields after the name. A name can therefore look like a
+    // name and a list, so everything up to the last quoted name is left out.
+    let last_name_end = if rest.contains(UNKNOWN_FIELD) {
+        rest.rfind('`').map(|at| at + 1)
+    } else {
+        None
+    };
     // Search from the end, because the quoted value may contain these words too.
     let ends = [
         rest.rfind(", expected "),
         rest.rfind(", there are no "),
-        // Under `flatten`, serde lists no fields after the name. A name can therefore look like a
-        // name and a list, so everything up to the last quoted name is left out.
-        rest.rfind('`')
-            .filter(|_| rest.contains(UNKNOWN_FIELD))
-            .map(|at| at + 1),
+        last_name_end,
     ];
     let (found, expected) = rest.split_at_checked(ends.into_iter().flatten().max()?)?;
     let (kind, _) = found.split_once(['"', '`', '\\'])?;
@@ -142,10 +145,8 @@ fn without_quoted(text: &str) -> Option<String> {
 /// ``order.card: unknown field `card` ``. Returns the text before the first of them, if there is
 /// such a path.
 fn path_before_name<'t>(before: &'t str, found: &str) -> Option<&'t str> {
-    let (path, quoted) = (
-        before.strip_suffix(": ")?,
-        found.strip_prefix(UNKNOWN_FIELD)?,
-    );
+    let path = before.strip_suffix(": ")?;
+    let quoted = found.strip_prefix(UNKNOWN_FIELD)?;
     let mut names = quoted
         .rmatch_indices('`')
         .filter_map(|(end, _)| quoted.get(..end));
@@ -171,32 +172,35 @@ mod tests {
 
     #[test]
     fn no_cause_is_left_out_because_a_longer_text_ends_alike() {
-        for (cause, told) in [
+        for (cause, expected) in [
             ("failed", "the handler failed: failed"),
             ("d", "the handler failed: d"),
             ("card: declined", "the handler failed: card: declined"),
         ] {
             let error = Error::new(ErrorKind::Handler, "the handler failed").with_source(cause);
-            assert_eq!(error.to_string(), told);
-            assert_eq!(format!("{error:?}"), told);
+            assert_eq!(error.to_string(), expected);
+            assert_eq!(format!("{error:?}"), expected);
         }
     }
 
     #[test]
     fn an_unknown_field_is_left_out_also_where_nothing_is_expected() {
-        let told =
+        let redacted =
             super::without_value("the handler failed: unknown field `a`@example.com` at line 1");
-        assert_eq!(told.unwrap(), "the handler failed: unknown field at line 1");
+        assert_eq!(
+            redacted.unwrap(),
+            "the handler failed: unknown field at line 1"
+        );
     }
 
     #[test]
     fn a_number_that_serde_dynamo_quotes_is_left_out() {
         let balance = serde_dynamo::AttributeValue::N("-48.77".to_owned());
         let error = serde_dynamo::from_attribute_value::<_, u32>(balance).unwrap_err();
-        let told = super::Chain(&error).to_string();
+        let redacted = super::Chain(&error).to_string();
         assert!(
-            told.contains("as an integer") && !told.contains("48"),
-            "{told}"
+            redacted.contains("as an integer") && !redacted.contains("48"),
+            "{redacted}"
         );
     }
 
@@ -204,11 +208,11 @@ mod tests {
     fn words_like_those_of_serde_dynamo_stay_and_hide_no_value() {
         let own = "Failed to parse 'amount' as a price";
         assert_eq!(super::without_value(own), None);
-        let told = super::without_value(&format!(
+        let redacted = super::without_value(&format!(
             "{own}: invalid type: string \"DE89\", expected u64"
         ));
         assert_eq!(
-            told.unwrap(),
+            redacted.unwrap(),
             format!("{own}: invalid type: string, expected u64")
         );
     }
