@@ -44,23 +44,23 @@ pub(super) struct AwsEvent<'a> {
     /// The `detail-type`, if the event is of EventBridge.
     detail_type: Option<Raw<'a>>,
     /// The JSON objects that describe a change in S3, and the paths of what counts in each.
-    of_s3: Option<(Vec<Raw<'a>>, &'static [&'static str])>,
+    s3_changes: Option<(Vec<Raw<'a>>, &'static [&'static str])>,
 }
 
 impl<'a> AwsEvent<'a> {
     /// Returns `None` for any other message.
     pub(super) fn recognize(message: Raw<'a>) -> Option<Self> {
         let is_event = envelope::event_bridge_id(message.get()).is_some();
-        let of_event = |name| message.member(name).filter(|_| is_event);
-        let of_s3 = changes_in_s3(of_event("detail").unwrap_or(message));
-        (is_event || of_s3.is_some()).then(|| Self {
+        let event_field = |name| if is_event { message.member(name) } else { None };
+        let s3_changes = changes_in_s3(event_field("detail").unwrap_or(message));
+        (is_event || s3_changes.is_some()).then(|| Self {
             message,
-            detail_type: of_event("detail-type"),
-            of_s3,
+            detail_type: event_field("detail-type"),
+            s3_changes,
         })
     }
 
-    /// Like [`of`](Self::recognize), but does not parse a body that lacks the words of every such event.
+    /// Like [`recognize`](Self::recognize), but does not parse a body that lacks the words of every such event.
     pub(super) fn in_body(body: &'a str) -> Option<Self> {
         let words = ["detail-type", "aws:s3", "request-id"];
         let may_be_event = words.into_iter().any(|word| body.contains(word));
@@ -70,7 +70,7 @@ impl<'a> AwsEvent<'a> {
     /// Adds all of AWS's fields to `skipped`, except for those that say what has happened. Those count
     /// even if the handler's type has skipped them.
     pub(super) fn leave_out_envelope(&self, skipped: &mut Vec<&'a str>) {
-        if let Some((changes, paths)) = &self.of_s3 {
+        if let Some((changes, paths)) = &self.s3_changes {
             *skipped = Vec::from_iter(changes.iter().flat_map(|change| all_but(*change, paths)));
         }
         if let Some(kind) = self.detail_type {
@@ -85,7 +85,7 @@ impl<'a> AwsEvent<'a> {
     /// handler that gets the whole event may decide by `account` or `versionId`.
     pub(super) fn leave_out_copy(&self, skipped: &mut Vec<&'a str>) {
         let mut counted = Vec::from_iter(self.detail_type.map(Raw::get));
-        if let Some((changes, paths)) = &self.of_s3 {
+        if let Some((changes, paths)) = &self.s3_changes {
             for change in changes {
                 let at = |path: &&str| path.split('/').try_fold(*change, Raw::member);
                 counted.extend(paths.iter().filter_map(at).map(Raw::get));
@@ -135,8 +135,8 @@ fn changes_in_s3(message: Raw<'_>) -> Option<(Vec<Raw<'_>>, &'static [&'static s
     }
     let records = message.member("Records").and_then(Raw::elements);
     let records = records.unwrap_or_else(|| vec![message]);
-    let are_of_s3 = !records.is_empty() && records.iter().copied().all(is_s3_record);
-    are_of_s3.then_some((records, &S3_RECORD_FIELDS))
+    let are_s3_records = !records.is_empty() && records.iter().copied().all(is_s3_record);
+    are_s3_records.then_some((records, &S3_RECORD_FIELDS))
 }
 
 pub(super) fn is_s3_record(record: Raw<'_>) -> bool {

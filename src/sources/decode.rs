@@ -19,7 +19,6 @@ const NOT_THE_JSON: &str = "the body is not the JSON that the handler takes";
 #[cfg(feature = "lambda")]
 pub(crate) type Decoded<'a, B> = (B, Vec<&'a str>);
 
-/// Decodes a body of JSON.
 #[cfg(any(feature = "http", feature = "kafka", feature = "kinesis"))]
 pub(crate) fn decode_json<B: DeserializeOwned>(body: &[u8]) -> Result<B, Error> {
     let text = json_text(body)?;
