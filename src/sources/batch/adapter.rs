@@ -107,7 +107,6 @@ pub(crate) struct Circumstances<'a> {
 }
 
 impl Circumstances<'_> {
-    /// Returns the message's report.
     pub(crate) fn report(self, ended: AttemptReport) -> Report {
         let mut report =
             (self.shared).report(ended, self.protection, self.why_unprotected, self.started);

@@ -53,7 +53,6 @@ impl Admission {
         self.deadlines.has_time(average, now, commit_reserve)
     }
 
-    /// Returns whether no time is left.
     pub(super) fn time_is_up(&self, now: SystemTime) -> bool {
         now >= self.deadlines.stop_at
     }

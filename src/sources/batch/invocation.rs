@@ -184,10 +184,8 @@ pub(crate) async fn run_batch(
     let Some(driver) = driver else {
         return batch.await;
     };
-    let (batch, driver) = (
-        pin!(batch),
-        pin!(driver.send_requests(&invocation.item_locks)),
-    );
+    let batch = pin!(batch);
+    let driver = pin!(driver.send_requests(&invocation.item_locks));
     // The batch is polled first, so that all commits that are ready are queued before the driver
     // sends a request.
     let mut both = select(batch, driver);

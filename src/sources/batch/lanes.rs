@@ -17,7 +17,7 @@ use crate::runtime::mutex::locked;
 #[derive(Clone)]
 pub(crate) enum Lane {
     /// The record runs after the earlier records of the lane with this name.
-    Of(String),
+    Named(String),
     /// The record does not have to wait for any other.
     Alone,
     /// The record's lane cannot be read. It may be any lane, so no later record may start before
@@ -56,7 +56,7 @@ struct Segment<R> {
 #[cfg(feature = "sqs")]
 pub(crate) async fn run_lanes<R, Fut>(
     records: Vec<R>,
-    lane_of: impl Fn(&mut R) -> Lane,
+    find_lane: impl Fn(&mut R) -> Lane,
     concurrency: usize,
     clock: &dyn Clock,
     process: impl Fn(R, LaneState) -> Fut,
@@ -64,7 +64,7 @@ pub(crate) async fn run_lanes<R, Fut>(
     Fut: Future<Output = LaneEffect>,
 {
     let mut lanes = Lanes::new(concurrency);
-    lanes.run(records, lane_of, clock, process).await;
+    lanes.run(records, find_lane, clock, process).await;
 }
 
 /// The lanes of one batch, which may arrive in several portions.
@@ -90,7 +90,7 @@ impl Lanes {
         }
     }
 
-    /// Calls `process` for the next records of the batch. `lane_of` puts each record into a lane, a
+    /// Calls `process` for the next records of the batch. `find_lane` puts each record into a lane, a
     /// sequence that runs in order, such as a FIFO message group.
     ///
     /// After a message has stopped its lane (I6), `process` still gets the remaining records, with
@@ -99,7 +99,7 @@ impl Lanes {
     pub(crate) async fn run<R, Fut>(
         &mut self,
         records: Vec<R>,
-        lane_of: impl Fn(&mut R) -> Lane,
+        find_lane: impl Fn(&mut R) -> Lane,
         clock: &dyn Clock,
         process: impl Fn(R, LaneState) -> Fut,
     ) where
@@ -107,9 +107,9 @@ impl Lanes {
     {
         let mut records = records.into_iter();
         while records.len() > 0 {
-            let segment = next_segment(&mut records, &lane_of);
-            let (lanes, positions) = (segment.lanes, segment.positions);
-            self.run_together(lanes, positions, clock, &process).await;
+            let segment = next_segment(&mut records, &find_lane);
+            self.run_together(segment.lanes, segment.positions, clock, &process)
+                .await;
             if let Some(record) = segment.unknown {
                 self.run_together(vec![vec![record]], HashMap::new(), clock, &process)
                     .await;
@@ -134,7 +134,8 @@ impl Lanes {
         stopped.extend(
             (positions.iter()).filter_map(|(name, at)| self.stopped.get(name).and(Some(*at))),
         );
-        let (stopped, first_state) = (Mutex::new(stopped), &self.state);
+        let stopped = Mutex::new(stopped);
+        let first_state = &self.state;
         let run_lane = |(at, lane): (usize, Vec<R>)| {
             let stopped = &stopped;
             Box::pin(async move {
@@ -163,13 +164,13 @@ impl Lanes {
 /// lane, so that the lanes can run concurrently.
 fn next_segment<R>(
     records: &mut impl Iterator<Item = R>,
-    lane_of: impl Fn(&mut R) -> Lane,
+    find_lane: impl Fn(&mut R) -> Lane,
 ) -> Segment<R> {
     let mut lanes: Vec<Vec<R>> = Vec::new();
     let mut positions: HashMap<String, usize> = HashMap::new();
     for mut record in records {
-        let name = match lane_of(&mut record) {
-            Lane::Of(name) => name,
+        let name = match find_lane(&mut record) {
+            Lane::Named(name) => name,
             Lane::Alone => {
                 lanes.push(vec![record]);
                 continue;

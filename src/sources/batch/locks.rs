@@ -106,7 +106,8 @@ mod tests {
     fn a_key_is_kept_while_a_message_holds_or_awaits_its_lock() {
         let locks = KeyLocks::default();
         let known = || locks.running().len();
-        let (id, slots) = (Arc::from("k"), Slots::new(1));
+        let id = Arc::from("k");
+        let slots = Slots::new(1);
         let first = locks.acquire(&id, &slots).now_or_never().unwrap();
         let mut second = Box::pin(locks.acquire(&id, &slots));
         assert!((&mut second).now_or_never().is_none());

@@ -69,10 +69,10 @@ impl Circumstances<'_> {
         } else {
             Reason::Condition
         };
-        let what = format!(
+        let text = format!(
             "the stream continues without the record{position}, because no retry can succeed. {advice}"
         );
-        ended.result = Err(Error::new(cause.kind(), what).with_source(cause));
+        ended.result = Err(Error::new(cause.kind(), text).with_source(cause));
         Report {
             outcome: Outcome::Skipped,
             reason: Some(reason),

@@ -28,18 +28,20 @@ impl<D: Adapter> Processor<D> {
         let MessageContext {
             invocation, slots, ..
         } = context;
-        let (engine, deadlines) = (&self.idempotency.shared().engine, invocation.deadlines);
+        let engine = &self.idempotency.shared().engine;
+        let deadlines = invocation.deadlines;
         // A function with Lambda's default timeout never has 3 seconds left.
-        let least_time = MIN_HANDLER_TIME.min(left(deadlines.deadline, self.now()) / 2);
+        let min_time = MIN_HANDLER_TIME.min(left(deadlines.deadline, self.now()) / 2);
         let mut wait = ClaimWait::new(engine, &protection.id, deadlines);
         while let Some(claim) = last.claim_to_wait_for(retry) {
             let key = slots.free_during(wait.outlast(claim)).await;
-            let (mut protection, now) = (protection.clone(), self.now());
+            let mut protection = protection.clone();
+            let now = self.now();
             protection.may_be_done = key == KeyAfterWait::Completed;
             let may_start = match key {
                 KeyAfterWait::Completed => true,
                 KeyAfterWait::Free => {
-                    left(deadlines.deadline, now) >= least_time
+                    left(deadlines.deadline, now) >= min_time
                         && (self.admit_attempt(&mut protection, None, now, invocation)).is_ok()
                 }
                 KeyAfterWait::Held => false,

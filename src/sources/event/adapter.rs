@@ -68,7 +68,7 @@ impl<B> PendingEvent<B> {
     pub(super) fn lane(&mut self) -> Lane {
         match &self.event {
             Ok(event) if event.is_ordered => {
-                Lane::Of(event.delivery.group_id().unwrap_or_default().to_owned())
+                Lane::Named(event.delivery.group_id().unwrap_or_default().to_owned())
             }
             _ => Lane::Alone,
         }

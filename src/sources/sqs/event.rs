@@ -301,7 +301,7 @@ impl Records {
 fn take_lane(record: &mut SqsRecord) -> Lane {
     let group = record.delivery.group_id().filter(|group| !group.is_empty());
     if let Some(group) = group {
-        return Lane::Of(group.to_owned());
+        return Lane::Named(group.to_owned());
     }
     if record.delivery.is_standard() {
         return Lane::Alone;

@@ -237,7 +237,7 @@ impl<B, S: Source> StreamAdapter<B, S> {
     /// It tells apart stream records that have the same identity.
     fn content_hash(&self, source: &S, lane: &Lane) -> String {
         let key = match lane {
-            Lane::Of(key) => key.as_str(),
+            Lane::Named(key) => key.as_str(),
             _ => "",
         };
         let (payload, keys) = ((self.reader.payload)(source), (self.reader.keys)(source));

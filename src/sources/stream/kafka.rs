@@ -341,8 +341,8 @@ impl Partition<'_> {
             ),
             // A key that is not Base64 is still the same for all records that have it.
             lane: match members.map(|members| members.text("key")) {
-                Some(Ok(Some(key))) => Lane::Of(join(&[self.name.to_owned(), key])),
-                Some(Ok(None)) => Lane::Of(join(&[self.name.to_owned()])),
+                Some(Ok(Some(key))) => Lane::Named(join(&[self.name.to_owned(), key])),
+                Some(Ok(None)) => Lane::Named(join(&[self.name.to_owned()])),
                 Some(Err(_)) | None => Lane::Unknown,
             },
             place: StreamPosition {

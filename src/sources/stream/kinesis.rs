@@ -350,7 +350,7 @@ fn stream_record(
     part: Option<usize>,
 ) -> StreamRecord<KinesisRecord> {
     let lane = match record.partition_key.clone() {
-        Some(key) => Lane::Of(key),
+        Some(key) => Lane::Named(key),
         None if fault.is_some() => Lane::Unknown,
         // A stream that distributes its records by itself needs no key, and such a record has no
         // order.

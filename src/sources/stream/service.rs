@@ -466,7 +466,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
                 prefetcher.prepare(portion, deadlines).await,
                 // A record keeps its own lane, because that can be a part of its identity.
                 |record: &mut Queued<B, S>| match self.is_in_order {
-                    true => Lane::Of(String::new()),
+                    true => Lane::Named(String::new()),
                     false => record.take_lane(),
                 },
                 self.processor.clock(),

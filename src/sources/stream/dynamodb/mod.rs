@@ -240,7 +240,7 @@ impl DynamoDbRecord {
             );
             return Err(Error::new(ErrorKind::Configuration, what));
         };
-        Ok(Lane::Of(value.get().to_owned()))
+        Ok(Lane::Named(value.get().to_owned()))
     }
 
     /// Fails if the change lacks an image because the stream has the wrong view type. This is
@@ -306,7 +306,7 @@ fn read_record(raw: Raw<'_>) -> StreamRecord<DynamoDbRecord> {
         parts: None,
         problem: fault.into_error(),
         identity,
-        lane: lane.map_or(Lane::Unknown, Lane::Of),
+        lane: lane.map_or(Lane::Unknown, Lane::Named),
         place: StreamPosition {
             partition: 0,
             item: item.map(ItemIdentifier::SequenceNumber),
