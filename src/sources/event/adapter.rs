@@ -214,7 +214,8 @@ impl<B: Send + 'static> EventAdapter<B> {
     /// fingerprint covers it.
     fn bind_steps(&self, event: &Event, attempt: &Attempt) -> Result<(), Error> {
         let counts = self.key_may_be_user_data(event) && !self.has_chosen_fields();
-        if let Some(steps) = attempt.step_context.steps().filter(|_| counts)
+        if counts
+            && let Some(steps) = attempt.step_context.steps()
             && let Some(kind) = event.detail_type()
             && !steps.bind("detail-type", &sha256(&kind))
         {
@@ -260,9 +261,7 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
 
     fn sender_trace(&self, record: &PendingEvent<B>) -> TraceContext {
         let event = record.event.as_ref();
-        event
-            .map(|event| event.delivery.trace_context())
-            .unwrap_or_default()
+        event.map_or_default(|event| event.delivery.trace_context())
     }
 
     fn retry(&self, record: &PendingEvent<B>) -> Retry {

@@ -86,11 +86,9 @@ impl Event {
     /// Returns the producer's message if the pipe's record still has it as text, without Base64 and
     /// without the envelope of SNS.
     fn message_in_record(&self) -> Option<Delivery> {
-        let (source, record) = (
-            self.likely_source()?,
-            json::from_str::<Raw<'_>>(self.body()).ok()?,
-        );
-        let text_of = |source: PipeSource| {
+        let source = self.likely_source()?;
+        let record = json::from_str::<Raw<'_>>(self.body()).ok()?;
+        let payload_text = |source: PipeSource| {
             let text = record.member(source.metadata().payload)?.string()?;
             if source == PipeSource::Queue {
                 return Some((text, self.delivery.receipt_handle().is_some()));
@@ -99,10 +97,12 @@ impl Event {
             Some((decoded.unwrap_or(text), self.named_source.is_some()))
         };
         let is_guessed = self.named_source.is_none();
-        let (text, is_of_source) =
-            text_of(source).or_else(|| text_of(PipeSource::Queue).filter(|_| is_guessed))?;
+        let (text, is_source_field) = match payload_text(source) {
+            None if is_guessed => payload_text(PipeSource::Queue)?,
+            found => found?,
+        };
         // An input transformer may have made a field of the same name, such as the `body` of a mail.
-        if !is_of_source && json::from_str::<Raw<'_>>(&text).is_err() {
+        if !is_source_field && json::from_str::<Raw<'_>>(&text).is_err() {
             return None;
         }
         let mut message = Delivery::with_body(&text);
@@ -152,11 +152,11 @@ impl Event {
     }
 
     fn is_set_by_source(&self, source: PipeSource, name: &str) -> bool {
-        let is_of = |source: PipeSource| source.metadata().of_source.contains(&name);
-        let is_of_either = || is_of(PipeSource::Queue) || is_of(PipeSource::Stream);
+        let is_set_by = |source: PipeSource| source.metadata().source_fields.contains(&name);
+        let is_set_by_either = || is_set_by(PipeSource::Queue) || is_set_by(PipeSource::Stream);
         COMMON_METADATA.contains(&name)
-            || is_of(source)
-            || (self.named_source.is_none() && is_of_either())
+            || is_set_by(source)
+            || (self.named_source.is_none() && is_set_by_either())
             || (name == "attributes" && self.delivery.receive_count().is_some())
     }
 

@@ -26,7 +26,7 @@ impl<B: Send + 'static> Processor<EventAdapter<B>> {
         let mut by_delivery: HashMap<_, Vec<_>> = HashMap::new();
         for PendingEvent { event, read, .. } in records {
             if let Ok(part) = &*event
-                && let Some(delivery) = part.enclosing_delivery()
+                && let Some(delivery) = part.enclosing_delivery_id()
             {
                 by_delivery.entry(delivery).or_default().push((part, read));
             }
@@ -36,7 +36,11 @@ impl<B: Send + 'static> Processor<EventAdapter<B>> {
         for (delivery, parts) in split.enumerate() {
             for (part, read) in parts {
                 let read = read.get_or_insert_with(|| Box::new(self.adapter.read_contained(part)));
-                if let Some(id) = (**read).as_ref().ok().and_then(|it| self.id_to_read(it)) {
+                if let Some(id) = (**read)
+                    .as_ref()
+                    .ok()
+                    .and_then(|message| self.id_to_read(message))
+                {
                     by_key.entry((delivery, id)).or_default().push(read);
                 }
             }
@@ -58,13 +62,16 @@ impl<B: Send + 'static> Processor<EventAdapter<B>> {
 impl Event {
     /// Returns what identifies the delivery of which this record may be a part. A broker's record has
     /// no default key, so its place in the broker counts, such as its offset in Kafka.
-    fn enclosing_delivery(&self) -> Option<String> {
+    fn enclosing_delivery_id(&self) -> Option<String> {
         if self.named_source.is_some_and(PipeSource::is_broker)
             && let Some(id) = self.id_in_source(json::from_str(self.body()).ok()?)
         {
             return Some(id);
         }
+        if !self.shares_id {
+            return None;
+        }
         let id = (self.delivery.receipt_handle()).or(self.delivery.message_id());
-        id.filter(|_| self.shares_id).map(str::to_owned)
+        id.map(str::to_owned)
     }
 }

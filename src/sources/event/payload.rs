@@ -19,7 +19,7 @@ type Object<'a> = BTreeMap<String, Raw<'a>>;
 pub(super) struct Metadata {
     /// The fields that the source sets. They can change when the message is delivered or sent
     /// again.
-    pub(super) of_source: &'static [&'static str],
+    pub(super) source_fields: &'static [&'static str],
     /// The fields that together identify a record in its source, if it has any.
     pub(super) id: &'static [&'static str],
     /// The field that holds the payload. The pipe's input transformer may have replaced it.
@@ -33,7 +33,7 @@ impl PipeSource {
     pub(super) fn metadata(self) -> Metadata {
         match self {
             Self::Queue => Metadata {
-                of_source: &[
+                source_fields: &[
                     "md5OfBody",
                     "md5OfMessageAttributes",
                     "messageAttributes",
@@ -45,7 +45,7 @@ impl PipeSource {
                 next_to_payload: &[],
             },
             Self::Stream => Metadata {
-                of_source: &[
+                source_fields: &[
                     "approximateArrivalTimestamp",
                     "eventID",
                     "invokeIdentityArn",
@@ -56,7 +56,7 @@ impl PipeSource {
                 next_to_payload: &["partitionKey"],
             },
             Self::Kafka => Metadata {
-                of_source: &[
+                source_fields: &[
                     "bootstrapServers",
                     "eventSourceKey",
                     "offset",
@@ -69,7 +69,7 @@ impl PipeSource {
                 next_to_payload: &["headers", "key"],
             },
             Self::ActiveMq => Metadata {
-                of_source: &[
+                source_fields: &[
                     "brokerInTime",
                     "brokerOutTime",
                     "connectionId",
@@ -91,7 +91,7 @@ impl PipeSource {
             },
             // The properties count the deliveries.
             Self::RabbitMq => Metadata {
-                of_source: &["basicProperties", "eventSourceKey"],
+                source_fields: &["basicProperties", "eventSourceKey"],
                 id: &[],
                 payload: "data",
                 next_to_payload: &[],
@@ -136,7 +136,7 @@ impl Event {
             };
             for name in COMMON_METADATA
                 .iter()
-                .chain(metadata.of_source)
+                .chain(metadata.source_fields)
                 .chain(headers)
             {
                 added.remove(*name);
@@ -150,11 +150,9 @@ impl Event {
             if self.delivery.receive_count().is_some() {
                 added.remove("attributes");
             }
-            let Some(body) = added
-                .get("body")
-                .filter(|_| self.delivery.receipt_handle().is_some())
-            else {
-                return serde_json::to_string(&added).ok();
+            let body = match added.get("body") {
+                Some(body) if self.delivery.receipt_handle().is_some() => body,
+                _ => return serde_json::to_string(&added).ok(),
             };
             let body = body.string().unwrap_or_else(|| body.get().to_owned());
             if added.len() == 1 {
@@ -174,7 +172,7 @@ impl Event {
 
     /// Returns the payload together with the hash of any fields that were added to the AWS event. A
     /// custom decoder can read those fields, so the results of steps may depend on them (invariant
-    /// S3).
+    /// S13).
     pub(super) fn payload_with_additions(&self) -> String {
         let payload = self.payload();
         match &self.added_members {

@@ -142,7 +142,7 @@ pub(super) fn refuse_own_records(
     consumer: &str,
     table: Option<&str>,
 ) -> Result<(), Error> {
-    let is_of_table =
+    let is_from_table =
         |event: &Event| Some(table_name(event.delivery.source_arn()?) == table_name(table?));
     let is_own = |event: &Event| {
         let [change] = serde_json::from_str::<Raw<'_>>(event.json())
@@ -151,10 +151,12 @@ pub(super) fn refuse_own_records(
         let [keys, new, old] = change?.pick(["Keys", "NewImage", "OldImage"])?;
         let may_be_record = match new.or(old) {
             Some(image) => matches!(image.pick([TOKEN_ATTRIBUTE])?, [Some(_)]),
-            None => is_of_table(event)?,
+            None => is_from_table(event)?,
         };
-        let mut texts = keys
-            .filter(|_| may_be_record)?
+        if !may_be_record {
+            return None;
+        }
+        let mut texts = keys?
             .members()?
             .filter_map(|(_, key)| key.pick(["S"])?.into_iter().next()??.text());
         texts
@@ -303,6 +305,6 @@ fn records(payload: &str) -> Result<Option<Vec<Raw<'_>>>, Error> {
     }
 }
 
-fn refused(what: impl Into<String>) -> Error {
-    Error::new(ErrorKind::Event, what)
+fn refused(text: impl Into<String>) -> Error {
+    Error::new(ErrorKind::Event, text)
 }

@@ -39,11 +39,11 @@ pub(super) fn to_lambda(results: Vec<MessageResult>) -> Result<EventJson, Error>
     if events == 1 {
         return Err(first);
     }
-    let what = format!(
+    let text = format!(
         "{undone} of the {events} records of the event are not done; all of them come back, and those that \
          are done will be duplicates"
     );
-    Err(Error::new(first.kind(), what).with_source(first))
+    Err(Error::new(first.kind(), text).with_source(first))
 }
 
 fn not_started(reason: Option<Reason>) -> Error {

@@ -25,11 +25,10 @@ use crate::sources::batch::{Invocation, Processor, run_lanes};
 use crate::sources::decode::{Decoded, decode_error};
 use crate::sources::sqs::adapter::decode_body;
 
-/// The number of events of one invocation that run at once.
-const CONCURRENCY: usize = 10;
+const MAX_CONCURRENT_EVENTS: usize = 10;
 
 /// The time from Lambda's first retry of an asynchronous event to its last one.
-const LAST_RETRY_DELAY: Duration = Duration::from_secs(2 * 60);
+const LAST_RETRY_DELAY: Duration = Duration::from_mins(2);
 
 impl Idempotency {
     /// Turns a handler of single events into a service for `lambda_runtime::run` or
@@ -333,7 +332,7 @@ impl<B: Send + 'static> EventService<B> {
             return;
         }
         let is_from_stream = |event: &Event| event.sender == Sender::Pipe(PipeSource::Stream);
-        let what = match self.invoker {
+        let detail = match self.invoker {
             Invoker::Direct => {
                 "Lambda's retries of an asynchronous event, which would then all fail. Lower \
                  `min_lease`, or send such events again from its on-failure destination. \
@@ -348,7 +347,7 @@ impl<B: Send + 'static> EventService<B> {
         };
         warn_once(
             &self.claim_warning,
-            &format!("after a crash, a claim can outlast {what}"),
+            &format!("after a crash, a claim can outlast {detail}"),
         );
     }
 
@@ -420,7 +419,7 @@ impl<B: Send + 'static> EventService<B> {
         run_lanes(
             events,
             PendingEvent::lane,
-            CONCURRENCY,
+            MAX_CONCURRENT_EVENTS,
             self.processor.clock(),
             |event, lane| {
                 // The future is large and moves several times, so it is boxed here.

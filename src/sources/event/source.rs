@@ -183,7 +183,6 @@ impl Event {
         }
     }
 
-    /// Returns whether the event shows that it was delivered before.
     pub(super) fn is_redelivery(&self) -> bool {
         match self.sender.properties().redelivery {
             Redelivery::ReceiveCount => self.delivery.receive_count() > Some(1),
@@ -209,8 +208,8 @@ impl Event {
     pub(super) fn record(record: Raw<'_>) -> Result<Self, Error> {
         let header = Header::read(record).unwrap_or_default();
         let Some(source) = header.source else {
-            let what = "a record of the event does not name its source in `eventSource`";
-            return Err(Error::new(ErrorKind::Decode, what));
+            let text = "a record of the event does not name its source in `eventSource`";
+            return Err(Error::new(ErrorKind::Decode, text));
         };
         if source != "aws:sns" {
             let sender = match source.as_str() {
@@ -228,8 +227,8 @@ impl Event {
         let id = envelope::sns_message_id(notification).unwrap_or_default();
         delivery.fields_mut().message_id = id;
         Envelope::Sns.unwrap(&mut delivery).map_err(|_| {
-            let what = "the record of SNS has no notification in `Sns` with text as its `Message`";
-            Error::new(ErrorKind::Decode, what)
+            let text = "the record of SNS has no notification in `Sns` with text as its `Message`";
+            Error::new(ErrorKind::Decode, text)
         })?;
         Ok(Self::new(Sender::Sns, record.get(), delivery))
     }
@@ -256,20 +255,20 @@ impl Event {
             .is_none()
             && delivery.receive_count().is_none()
             && Header::read(record).is_some_and(|header| header.source.is_none());
-        let is_of_queue = source == PipeSource::Queue;
-        let has_guessed_source = is_of_queue && shows_no_source;
+        let is_from_queue = source == PipeSource::Queue;
+        let has_guessed_source = is_from_queue && shows_no_source;
         let other_id = has_guessed_source.then(event_id).flatten();
         // In a record of a stream, a `messageId` is the user's own member.
         let event_id = (source == PipeSource::Stream || delivery.message_id().is_none())
             .then(event_id)
             .flatten();
         let has_doubtful_id = other_id.is_some()
-            || (!is_of_queue && event_id.is_none() && delivery.message_id().is_some());
+            || (!is_from_queue && event_id.is_none() && delivery.message_id().is_some());
         if let Some(id) = event_id {
             delivery.fields_mut().message_id = Some(id);
         }
         Self {
-            is_ordered: !is_of_queue || delivery.is_fifo(),
+            is_ordered: !is_from_queue || delivery.is_fifo(),
             named_source,
             has_doubtful_id,
             has_guessed_source,
