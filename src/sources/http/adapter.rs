@@ -241,10 +241,10 @@ impl<T> HttpAdapter<T> {
         let method = parts.method.as_str().to_ascii_uppercase();
         let key = match key {
             RecordKey::Own(key) => RecordKey::Own(join(&[scope, method, route, key])),
-            of_powertools => {
+            powertools_key => {
                 shared.require_retention()?;
                 binding.set_shared(&scope, &method, &route);
-                of_powertools
+                powertools_key
             }
         };
         Ok(KeyOrUnprotected::Key {
@@ -304,8 +304,8 @@ fn owner(scope: &str) -> Option<String> {
 
 fn key_in_body(bytes: &Bytes, pointer: &Pointer) -> Result<String, Error> {
     let place = format!("the value at {pointer} of the body");
-    let unusable = |what: &str| {
-        let text = format!("no idempotency key: {place} {what}");
+    let unusable = |defect: &str| {
+        let text = format!("no idempotency key: {place} {defect}");
         Error::new(ErrorKind::InvalidKey, text)
     };
     let text = body_text(bytes)?;

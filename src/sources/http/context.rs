@@ -59,8 +59,10 @@ pub(super) fn path(parts: &Parts) -> &str {
 fn path_outside_lambda(parts: &Parts) -> &str {
     let prefix = parts.extensions.get::<NestedPath>();
     let has_parameters = prefix.is_some_and(|prefix| prefix.as_str().contains('{'));
-    let whole = path_before_routing(parts).filter(|_| has_parameters);
-    whole.unwrap_or(parts.uri.path())
+    if has_parameters && let Some(whole) = path_before_routing(parts) {
+        return whole;
+    }
+    parts.uri.path()
 }
 
 /// Returns the values of the parameters in the prefix that an axum router has removed from the

@@ -39,7 +39,7 @@ pub(super) fn ordered_query(parts: &Parts) -> Option<String> {
     }
     let mut query: Vec<&str> = parts.uri.query()?.split('&').collect();
     query.sort_by_key(name);
-    let is_unique = query.is_sorted_by(|one, next| name(one) < name(next));
+    let is_unique = query.is_sorted_by(|pair, next| name(pair) < name(next));
     (!is_unique).then(|| query.join("&"))
 }
 
@@ -82,7 +82,7 @@ mod tests {
     fn fingerprint(uri: &str, content_type: &str, body: &str) -> Fingerprint {
         let request = Request::post(uri).header(CONTENT_TYPE, content_type);
         let (parts, ()) = request.body(()).unwrap().into_parts();
-        of(&parts, parts.uri.path(), body.as_bytes())
+        compute(&parts, parts.uri.path(), body.as_bytes())
     }
 
     #[test]

@@ -8,17 +8,16 @@ use http::header::{HeaderMap, HeaderName};
 use crate::error::{Error, ErrorKind};
 use crate::protocol::record_id::spells_none;
 
-/// The longest key in a header, in bytes.
 const MAX_KEY_BYTES: usize = 255;
 
 /// Returns the idempotency key in the header `name`. Fails if the header is missing or repeated, or
 /// if its value is not a valid key.
 pub(super) fn key_in(headers: &HeaderMap, name: &HeaderName) -> Result<String, Error> {
-    let unusable = |what: &str| {
+    let unusable = |defect: &str| {
         Error::new(
             ErrorKind::InvalidKey,
             format!(
-                "the header {name} {what}; send one value of 1 to {MAX_KEY_BYTES} printable ASCII characters"
+                "the header {name} {defect}; send one value of 1 to {MAX_KEY_BYTES} printable ASCII characters"
             ),
         )
     };

@@ -15,8 +15,7 @@ use super::reply::Reply;
 use crate::engine::left;
 use crate::error::{Cause, Error, ErrorKind, OwnerKind, RecordError, Refused};
 
-/// The largest `Retry-After`, in seconds. The attempt that holds the key usually finishes long
-/// before its lease ends.
+/// The attempt that holds the key usually finishes long before its lease ends.
 const MAX_RETRY_AFTER_SECONDS: u64 = 5;
 
 /// The page that error responses about a key link to, unless the user has set another.

@@ -203,10 +203,10 @@ impl Reply {
     /// has written it. Returns `None` if the text is not a reply.
     pub(super) fn read(stored: &str) -> Option<Self> {
         let stored: Stored = json::from_str(stored).ok()?;
-        let status = header_text(&stored.status_code)?.parse().ok()?;
+        let status = scalar_text(&stored.status_code)?.parse().ok()?;
         let body = match &stored.body {
             Some(Value::Null) | None => Cow::Borrowed(""),
-            Some(body) => header_text(body).unwrap_or_else(|| body.to_string().into()),
+            Some(body) => scalar_text(body).unwrap_or_else(|| body.to_string().into()),
         };
         let body = match stored.is_base64_encoded {
             Some(true) => STANDARD.decode(body.as_bytes()).ok()?.into(),
@@ -224,7 +224,7 @@ impl Reply {
                 value => std::slice::from_ref(value),
             };
             headers.remove(&name);
-            for value in values.iter().filter_map(header_text) {
+            for value in values.iter().filter_map(scalar_text) {
                 if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
                     headers.append(&name, value);
                 }
@@ -245,8 +245,7 @@ fn is_text(content_type: &str) -> bool {
     words.any(|word| formats.iter().any(|format| word.starts_with(format)))
 }
 
-/// Returns a string's content, or a number or boolean as text.
-fn header_text(value: &Value) -> Option<Cow<'_, str>> {
+fn scalar_text(value: &Value) -> Option<Cow<'_, str>> {
     match value {
         Value::String(text) => Some(text.into()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string().into()),

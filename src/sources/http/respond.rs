@@ -297,10 +297,10 @@ impl<T: Send + 'static> HttpService<T> {
     }
 
     fn too_large(&self) -> Reply {
-        let what = format!("the body is larger than {} bytes", self.max_body_bytes);
+        let text = format!("the body is larger than {} bytes", self.max_body_bytes);
         self.refuse(Refused {
             status: StatusCode::PAYLOAD_TOO_LARGE,
-            error: Error::new(ErrorKind::Decode, what),
+            error: Error::new(ErrorKind::Decode, text),
         })
     }
 }

@@ -365,17 +365,11 @@ impl<T> HttpService<T> {
     /// # }
     /// ```
     ///
-    /// Do not begin with `parts.uri.path()`. Behind API Gateway, that path starts with the stage, so
-    /// the function would not find `/v1`, and a retry by the other path would run again. A router
-    /// can also have removed a prefix from that path, so that two operations would share a key.
-    ///
     /// The route is a part of the stored key. If a deployment changes the route of a request, a
     /// retry of an earlier request runs again.
     ///
-    /// Return the path with its values, such as `/orders/7`, and not a template such as
-    /// `/orders/{id}` or axum's `MatchedPath`. With a template, all orders share their keys. A key
-    /// that was used for one order then gets 422 for another order, or the first order's reply if
-    /// you have set `compare_requests(false)`.
+    /// Do not begin with `parts.uri.path()`, and do not return a template such as `/orders/{id}`:
+    /// see `docs/http.md#if-one-operation-has-several-paths`.
     ///
     /// # Edge cases
     ///
