@@ -126,7 +126,11 @@ impl<B> SqsAdapter<B> {
                     default_fingerprint(Carrier::Queue, payload, except)
                 }
                 Comparison::Chosen(part) => {
-                    let sent = as_sent(delivery).filter(|_| matches!(part, ChosenPart::Body));
+                    let sent = if matches!(part, ChosenPart::Body) {
+                        as_sent(delivery)
+                    } else {
+                        None
+                    };
                     let body = sent.as_deref().unwrap_or(delivery.body());
                     Some(part.compute(self.envelope.wrapper(), body)?)
                 }

@@ -21,8 +21,8 @@ use crate::message::Delivery;
 use crate::runtime::clock::Clock;
 use crate::sources::batch::{Lane, LaneEffect, LaneState, Slots, run_lanes};
 
-/// The largest batch that is too small for lazy parsing to save memory.
-const MAX_SMALL_BATCH: usize = 10;
+/// Up to this many records, lazy parsing saves no memory.
+const MAX_EAGER_BATCH: usize = 10;
 
 /// A batch of SQS records as Lambda delivers it, each still unread.
 ///
@@ -97,7 +97,7 @@ impl SqsBatch {
     /// records take more memory. A FIFO batch is parsed at once, because its message groups decide
     /// the order.
     pub(super) fn read(self) -> Result<Records, Error> {
-        let is_one_by_one = self.len() > MAX_SMALL_BATCH && self.is_standard();
+        let is_one_by_one = self.len() > MAX_EAGER_BATCH && self.is_standard();
         let records = self.records.into_iter().enumerate();
         let mut records = records.map(|(position, raw)| SqsRecord::read(position, raw.as_raw()));
         if is_one_by_one {
@@ -282,7 +282,7 @@ impl Records {
     {
         match self {
             Self::Fifo(records) => {
-                run_lanes(records, take_lane, concurrency, clock, process).await;
+                run_lanes(records, find_lane, concurrency, clock, process).await;
             }
             Self::Standard(records) => {
                 let slots = Slots::new(concurrency);
@@ -298,7 +298,7 @@ impl Records {
 ///
 /// A record that is certainly of a standard queue and has no group runs on its own. Its failure
 /// holds up no other message.
-fn take_lane(record: &mut SqsRecord) -> Lane {
+fn find_lane(record: &mut SqsRecord) -> Lane {
     let group = record.delivery.group_id().filter(|group| !group.is_empty());
     if let Some(group) = group {
         return Lane::Named(group.to_owned());

@@ -16,8 +16,7 @@ use crate::error::{Error, ErrorKind};
 /// The environment variable with the queues' ARNs, separated by commas.
 const NAMED_QUEUES: &str = "QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES";
 
-/// The start of 1971, in milliseconds since the start of 1970.
-const YEAR_1971_MS: u64 = 365 * 24 * 60 * 60 * 1000;
+const YEAR_1971_EPOCH_MILLIS: u64 = 365 * 24 * 60 * 60 * 1000;
 
 /// Fails if a deployed function has received the batch from a queue that the variable does not name.
 pub(super) fn require_named_queue(batch: &SqsBatch, context: &Context) -> Result<(), Error> {
@@ -47,6 +46,6 @@ pub(super) fn require_named_queue(batch: &SqsBatch, context: &Context) -> Result
 /// `sam local invoke` sets `AWS_SAM_LOCAL`.
 fn is_local(context: &Context) -> bool {
     context.env_config.function_name.is_empty()
-        || context.deadline < YEAR_1971_MS
+        || context.deadline < YEAR_1971_EPOCH_MILLIS
         || std::env::var_os("AWS_SAM_LOCAL").is_some_and(|value| value == "true")
 }

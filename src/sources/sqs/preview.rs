@@ -23,8 +23,7 @@ use crate::sources::batch::AROUND_THE_HANDLER;
 use crate::sources::batch::Adapter as _;
 use crate::store::{ClaimRequest, ClaimedSteps, Record, RecordView, Refusal};
 
-/// The number of records that are read at once.
-const READS_AT_ONCE: usize = 10;
+const MAX_CONCURRENT_READS: usize = 10;
 
 /// A message, and what its next delivery would do.
 #[derive(Debug)]
@@ -129,7 +128,7 @@ impl<B: Send + 'static> SqsService<B> {
     /// async fn count_open(idempotency: Idempotency, batch: SqsBatch) -> Result<usize, Error> {
     ///     let service = idempotency.sqs(handle).key(Key::body("/payment_id")?);
     ///     let previews = service.preview(batch).await?;
-    ///     let open = previews.iter().filter(|one| matches!(one.forecast, Forecast::Run));
+    ///     let open = previews.iter().filter(|preview| matches!(preview.forecast, Forecast::Run));
     ///     Ok(open.count())
     /// }
     /// ```
@@ -160,7 +159,7 @@ impl<B: Send + 'static> SqsService<B> {
         };
         let previews = futures_util::stream::iter(records)
             .map(|record| self.preview_record(receiver, record))
-            .buffered(READS_AT_ONCE);
+            .buffered(MAX_CONCURRENT_READS);
         previews.try_collect().await
     }
 
@@ -201,21 +200,21 @@ impl<B: Send + 'static> SqsService<B> {
             Ok(None) => return Ok(without_record(Forecast::Skip)),
             Err(error) => return Ok(without_record(Forecast::Fail(error))),
         };
-        let Some(key) = message.key.as_ref().filter(|_| !is_by_version) else {
-            return Ok(without_record(Forecast::Run));
+        let key = match &message.key {
+            Some(key) if !is_by_version => key,
+            _ => return Ok(without_record(Forecast::Run)),
         };
         let record_id = key.record_id(Namespace::Messages, &shared.consumer);
         let view = shared.engine.read(&record_id).await?;
         // The claim of the next delivery, which is never sent.
         let now = shared.engine.clock.now();
-        let (token, lease) = (shared.owners(key, None).new_token(), Lease::until(now));
+        let token = shared.owners(key, None).new_token();
+        let lease = Lease::until(now);
         let mut claim = ClaimRequest::new(&*record_id, token, lease, 0, Moment::at(now));
         let mut fingerprints = self.processor.fingerprints(&message);
         fingerprints.add_exact_key(key);
-        (claim.fingerprint, claim.whole_payload_fingerprint) = (
-            fingerprints.to_store,
-            fingerprints.whole_payload_fingerprint,
-        );
+        claim.fingerprint = fingerprints.to_store;
+        claim.whole_payload_fingerprint = fingerprints.whole_payload_fingerprint;
         if shared.engine.steps {
             claim.steps = ClaimedSteps::Continue;
         }
@@ -224,7 +223,7 @@ impl<B: Send + 'static> SqsService<B> {
             _ => None,
         };
         let stored_fingerprint = stored.and_then(|record| record.fingerprint.as_ref());
-        let of_service = claim.fingerprint.clone();
+        let service_fingerprint = claim.fingerprint.clone();
         if receiver == Receiver::AnyType
             && let Some(default) =
                 stored_fingerprint.and_then(|stored| default_by_bytes(stored, &message.source, key))
@@ -244,16 +243,16 @@ impl<B: Send + 'static> SqsService<B> {
             .or(with_work)
             .or(begun)
             .and_then(|record| record.fingerprint.clone());
-        let of_steps = claim.whole_payload_fingerprint.as_ref().or(own);
+        let steps_fingerprint = claim.whole_payload_fingerprint.as_ref().or(own);
         let is_done_with_another_payload = completed.is_some()
             && fingerprint
                 .as_ref()
-                .zip(of_steps)
+                .zip(steps_fingerprint)
                 .is_some_and(|(stored, ours)| stored.is_for_steps() && stored.contradicts(ours));
         let is_begun_with_another_payload = begun
             .and_then(|record| record.fingerprint.as_ref())
             .is_some_and(|stored| {
-                [own, of_steps]
+                [own, steps_fingerprint]
                     .into_iter()
                     .flatten()
                     .any(|ours| stored.contradicts(ours))
@@ -275,7 +274,8 @@ impl<B: Send + 'static> SqsService<B> {
                 let differs = |ours: &Fingerprint| !ours.has_same_scheme(stored);
                 if stored.is_for_steps() {
                     completed.is_some()
-                        && of_steps.is_some_and(|ours| ours.is_for_steps() && differs(ours))
+                        && steps_fingerprint
+                            .is_some_and(|ours| ours.is_for_steps() && differs(ours))
                 } else {
                     own.is_none_or(differs)
                 }
@@ -283,7 +283,7 @@ impl<B: Send + 'static> SqsService<B> {
             has_same_fingerprint: own.is_some() && own == stored_fingerprint,
             detail_type: message.source.fields.detail_type.clone(),
             forecast: forecast(view, &claim),
-            fingerprint: of_service,
+            fingerprint: service_fingerprint,
             delivery: Some(message.source),
         })
     }

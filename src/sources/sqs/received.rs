@@ -12,8 +12,8 @@ pub fn to_lambda_record(message: &Message, arn: &str) -> Value {
     let attributes: Map<String, Value> = attributes
         .map(|(name, value)| (name.as_str().to_owned(), value.as_str().into()))
         .collect();
-    let of_producer = message.message_attributes.iter().flatten();
-    let of_producer: Map<String, Value> = of_producer
+    let message_attributes = message.message_attributes.iter().flatten();
+    let message_attributes: Map<String, Value> = message_attributes
         .map(|(name, value)| {
             let binary = value.binary_value.as_ref();
             let binary = binary.map(|bytes| BASE64_STANDARD.encode(bytes));
@@ -30,7 +30,7 @@ pub fn to_lambda_record(message: &Message, arn: &str) -> Value {
         "receiptHandle": message.receipt_handle,
         "body": message.body,
         "attributes": attributes,
-        "messageAttributes": of_producer,
+        "messageAttributes": message_attributes,
         "eventSource": "aws:sqs",
         "eventSourceARN": arn,
     })

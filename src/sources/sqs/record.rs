@@ -34,9 +34,8 @@ struct Fields<'a> {
     event_source: Option<Raw<'a>>,
     event_source_arn: Option<Raw<'a>>,
     /// Whether a field appears twice, so that its value is ambiguous.
-    has_one_twice: bool,
-    /// Whether `messageId` appears twice.
-    has_id_twice: bool,
+    has_field_twice: bool,
+    has_message_id_twice: bool,
 }
 
 impl<'a> Fields<'a> {
@@ -46,13 +45,13 @@ impl<'a> Fields<'a> {
         for (name, value) in record.members()? {
             let field = match name.as_deref().unwrap_or_default() {
                 "messageId" => {
-                    self.has_id_twice |= self.message_id.is_some();
+                    self.has_message_id_twice |= self.message_id.is_some();
                     &mut self.message_id
                 }
                 "receiptHandle" => &mut self.receipt_handle,
                 "body" => &mut self.body,
                 "attributes" => {
-                    self.has_one_twice |= self.are_attributes_read.is_some();
+                    self.has_field_twice |= self.are_attributes_read.is_some();
                     self.are_attributes_read = read_object(value, |name, value| {
                         // Some emulators and replays write numbers. Members of other kinds
                         // count as absent.
@@ -65,7 +64,7 @@ impl<'a> Fields<'a> {
                     continue;
                 }
                 "messageAttributes" => {
-                    self.has_one_twice |= self.are_message_attributes_read.is_some();
+                    self.has_field_twice |= self.are_message_attributes_read.is_some();
                     self.are_message_attributes_read = read_object(value, |name, value| {
                         let attributes = &mut delivery.message_attributes;
                         attributes.insert(name.to_owned(), message_attribute(value));
@@ -76,7 +75,7 @@ impl<'a> Fields<'a> {
                 "eventSourceARN" => &mut self.event_source_arn,
                 _ => continue,
             };
-            self.has_one_twice |= field.is_some();
+            self.has_field_twice |= field.is_some();
             *field = value.unless_null();
         }
         Some(())
@@ -88,21 +87,26 @@ impl SqsRecord {
     /// in `problem`, so that only this message fails later.
     pub(crate) fn read(position: usize, raw: Raw<'_>) -> Self {
         let mut problem = None;
-        let mut wrong = |what: &str| {
-            problem.get_or_insert_with(|| Box::new(Error::new(ErrorKind::Decode, what)));
+        let mut wrong = |defect: &str| {
+            problem.get_or_insert_with(|| Box::new(Error::new(ErrorKind::Decode, defect)));
         };
-        let (mut fields, mut delivery) = (Fields::default(), Delivery::default());
+        let mut fields = Fields::default();
+        let mut delivery = Delivery::default();
         if fields.find(raw, delivery.fields_mut()).is_none() {
             wrong("the record is not a JSON object");
         }
-        if fields.has_one_twice {
+        if fields.has_field_twice {
             wrong("the record has a field twice, so its value is ambiguous");
         }
         delivery.fields_mut().receipt_handle = fields.receipt_handle.and_then(Raw::string);
         delivery.fields_mut().source_arn = fields.event_source_arn.and_then(Raw::string);
         // If `messageId` appears twice, neither value is used. The response might otherwise name
         // another message, and Lambda would delete this one unprocessed (I5).
-        let message_id = fields.message_id.filter(|_| !fields.has_id_twice);
+        let message_id = if fields.has_message_id_twice {
+            None
+        } else {
+            fields.message_id
+        };
         delivery.fields_mut().message_id = message_id.and_then(Raw::id);
         if fields.are_attributes_read == Some(false) {
             wrong("`attributes` is not an object");

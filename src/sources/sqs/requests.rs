@@ -40,8 +40,11 @@ where
                 for (entry, reason) in fatal.into_iter().chain(temporary) {
                     // If there was no time for the retry, the first error is the more useful
                     // reason.
-                    let first = again.remove(&entry).filter(|_| reason == NO_TIME);
-                    failed.insert(entry, first.unwrap_or(reason));
+                    let reason = match again.remove(&entry) {
+                        Some(first) if reason == NO_TIME => first,
+                        _ => reason,
+                    };
+                    failed.insert(entry, reason);
                 }
             }
             failed
@@ -99,7 +102,11 @@ pub(crate) async fn change_visibility(
         .set_entries(Some(entries));
     match request.send().await {
         Ok(answer) => Ok(Entries {
-            taken: answer.successful.into_iter().map(|one| one.id).collect(),
+            taken: answer
+                .successful
+                .into_iter()
+                .map(|entry| entry.id)
+                .collect(),
             failed: answer.failed,
         }),
         Err(error) => Err(reason(&error)),

@@ -28,7 +28,6 @@ use crate::protocol::fingerprint::{ChosenPart, Comparison};
 use crate::sources::batch::{Invocation, LaneEffect, LaneState, Processor, run_batch};
 use crate::sources::decode::decode_error;
 
-/// The default number of messages of a batch that run at once.
 const DEFAULT_CONCURRENCY: usize = 10;
 
 impl Idempotency {
@@ -482,7 +481,8 @@ impl<B: Send + 'static> SqsService<B> {
 
     /// Fails if the key and the other settings together would repeat or drop messages.
     fn check_key(&self) -> Result<(), Error> {
-        let (shared, adapter) = (self.processor.idempotency.shared(), &self.processor.adapter);
+        let shared = self.processor.idempotency.shared();
+        let adapter = &self.processor.adapter;
         if adapter.lacks_chosen_key() {
             adapter.envelope.check_default_key()?;
             shared.refuse_steps_without_key(&KEY_ADVICE)?;

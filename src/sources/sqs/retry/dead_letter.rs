@@ -25,11 +25,9 @@ use crate::sending::regions::Clients;
 use crate::sources::sqs::requests::{self, text_attribute};
 use crate::transaction::sqs_limits::{MAX_ATTRIBUTES, is_sqs_character};
 
-/// The maximum length of the attribute `FailureReason`, in characters.
 const MAX_REASON_CHARS: usize = 1_000;
 
-/// How long a queue's `RedrivePolicy` is cached.
-const POLICY_CACHE_TIME: Duration = Duration::from_secs(5 * 60);
+const REDRIVE_POLICY_CACHE_TIME: Duration = Duration::from_mins(5);
 
 const REASON: &str = "FailureReason";
 const ORIGINAL_ID: &str = "OriginalMessageId";
@@ -161,7 +159,7 @@ impl DeadLetterQueues {
         let url = queue::url(&arn).await.ok_or_else(|| not_an_arn(&arn))?;
         self.known().insert(
             source.to_owned(),
-            (url.clone(), budget.now() + POLICY_CACHE_TIME),
+            (url.clone(), budget.now() + REDRIVE_POLICY_CACHE_TIME),
         );
         Ok(url)
     }
@@ -233,7 +231,6 @@ fn size(delivery: &Delivery) -> usize {
     delivery.body().len() + attributes.sum::<usize>() + 4 * MAX_REASON_CHARS + 500
 }
 
-/// Returns the attributes that the producer has set.
 fn producer_attributes(delivery: &Delivery) -> impl Iterator<Item = (&String, &Attribute)> {
     let attributes = delivery.fields.message_attributes.iter();
     attributes.filter(|(name, _)| !ADDED.contains(&name.as_str()))

@@ -16,17 +16,17 @@ use crate::message::Delivery;
 use crate::report::Outcome;
 
 /// The time limit for moving messages to the dead-letter queue, and again for setting the delays.
-pub(super) const MAX_WAIT: Duration = Duration::from_secs(5);
+pub(super) const MAX_PHASE_TIME: Duration = Duration::from_secs(5);
 
 /// The longest time that SQS hides a message, [counted from its receive][limit].
 ///
 /// [limit]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/SQSDeveloperGuide/sqs-visibility-timeout.html
-const MAX_HIDDEN_TIME: Duration = Duration::from_secs(12 * 60 * 60);
+const MAX_HIDDEN_TIME: Duration = Duration::from_hours(12);
 
 /// The longest time that we expect from a receive to the start of the function: 5 minutes in which
 /// a batch fills, and another 5 for throttling. It is used to estimate how much of SQS's 12 hours
 /// has already passed.
-const MAX_INVOKE_DELAY: Duration = Duration::from_secs(10 * 60);
+const MAX_INVOKE_DELAY: Duration = Duration::from_mins(10);
 
 /// The settings of exponential backoff. The limit of the delay starts at `first`, and doubles with
 /// each receive up to `longest`.
@@ -55,13 +55,16 @@ pub(super) fn delays<'u>(
     started: SystemTime,
     now: SystemTime,
 ) -> Vec<Delay<'u>> {
-    let mut of_groups: HashMap<&str, Option<Duration>> = HashMap::new();
+    let mut group_delays: HashMap<&str, Option<Duration>> = HashMap::new();
     let mut delays = Vec::new();
     for undone in undone {
         let delivery = &undone.delivery;
         // A message that has not stopped its group does not set the delay of that group.
-        let group = delivery.group_id();
-        let group = group.filter(|_| delivery.is_fifo() && !undone.can_never_succeed());
+        let group = if delivery.is_fifo() && !undone.can_never_succeed() {
+            delivery.group_id()
+        } else {
+            None
+        };
         let own = || {
             if undone.is_moved {
                 Some(Duration::ZERO)
@@ -70,16 +73,18 @@ pub(super) fn delays<'u>(
             }
         };
         let delay = match group {
-            Some(group) => *of_groups.entry(group).or_insert_with(own),
+            Some(group) => *group_delays.entry(group).or_insert_with(own),
             None => own(),
         };
-        if let Some(delay) = delay.filter(|_| !undone.is_moved) {
-            let expected = longest_delay(delivery, started - MAX_INVOKE_DELAY, now);
+        if !undone.is_moved
+            && let Some(delay) = delay
+        {
+            let expected = max_delay(delivery, started - MAX_INVOKE_DELAY, now);
             let seconds = whole_seconds(delay.min(expected));
             // This limit is safe, because it counts from the first receive. But that may have been
             // days ago, which would leave no delay at all, so the fallback keeps at least half of
             // the delay.
-            let certain = whole_seconds(longest_delay(delivery, SystemTime::UNIX_EPOCH, now));
+            let certain = whole_seconds(max_delay(delivery, SystemTime::UNIX_EPOCH, now));
             delays.push(Delay {
                 delivery,
                 seconds,
@@ -130,20 +135,20 @@ fn jitter(delivery: &Delivery, receives: u32) -> f64 {
 /// Returns the longest delay that keeps the message within SQS's 12 hours. The event lacks the time
 /// of the current receive, so this assumes the earliest possible time, but none before
 /// `not_before`.
-fn longest_delay(delivery: &Delivery, not_before: SystemTime, now: SystemTime) -> Duration {
+fn max_delay(delivery: &Delivery, not_before: SystemTime, now: SystemTime) -> Duration {
     let known = [delivery.sent_at(), delivery.first_received_at()];
     let known = known.into_iter().flatten().filter(|time| *time <= now);
     let earliest = known.fold(not_before, SystemTime::max);
     // SQS counts until the request arrives, and rejects even a fraction of a second too much.
-    let longest = MAX_HIDDEN_TIME.saturating_sub(left(now + MAX_WAIT, earliest));
+    let longest = MAX_HIDDEN_TIME.saturating_sub(left(now + MAX_PHASE_TIME, earliest));
     Duration::from_secs(longest.as_secs())
 }
 
 /// Rounds up to whole seconds, so that a message does not come back just before a lease ends.
 fn whole_seconds(delay: Duration) -> i32 {
     let seconds = delay.as_secs() + u64::from(delay.subsec_nanos() > 0);
-    let most = MAX_HIDDEN_TIME.as_secs();
-    i32::try_from(seconds.min(most)).unwrap_or(i32::MAX)
+    let max_seconds = MAX_HIDDEN_TIME.as_secs();
+    i32::try_from(seconds.min(max_seconds)).unwrap_or(i32::MAX)
 }
 
 #[cfg(test)]
@@ -191,7 +196,7 @@ mod tests {
             prop_assert!(pause <= longest);
             prop_assert!(pause.as_secs() <= first.saturating_mul(1 << doublings));
             prop_assert_eq!(pause, backoff.pause(&delivery));
-            let hidden = pause.min(longest_delay(&delivery, received, now));
+            let hidden = pause.min(max_delay(&delivery, received, now));
             let seconds = u64::try_from(whole_seconds(hidden))?;
             prop_assert!(elapsed.min(600) + seconds <= 43_200);
         }
@@ -201,7 +206,7 @@ mod tests {
     fn a_backoff_that_begins_at_zero_never_pauses() {
         let backoff = Backoff {
             first: Duration::ZERO,
-            longest: Duration::from_secs(900),
+            longest: Duration::from_mins(15),
         };
         for receives in [1, 32, 33, u32::MAX] {
             let delivery = delivery(1, receives, SystemTime::UNIX_EPOCH + NOW);

@@ -20,7 +20,7 @@ use aws_sdk_sqs::Client;
 
 use self::dead_letter::DeadLetterQueues;
 pub(super) use self::dead_letter::IdentityUse;
-use self::delays::{Backoff, MAX_WAIT};
+use self::delays::{Backoff, MAX_PHASE_TIME};
 use self::undone::Undone;
 use super::event::SqsBatch;
 use crate::engine::{Deadlines, RetryBudget, left};
@@ -53,24 +53,18 @@ const RESERVE: Duration = Duration::from_secs(1);
 ///
 /// # async fn start(idempotency: Idempotency, config: aws_sdk_sqs::Config) -> Result<(), lambda_runtime::Error> {
 /// let retries = SqsRetries::new(aws_sdk_sqs::Client::from_conf(config))
-///     .backoff(Duration::from_secs(5 * 60), Duration::from_secs(60 * 60));
+///     .backoff(Duration::from_mins(5), Duration::from_hours(1));
 /// lambda_runtime::run(idempotency.sqs(handle).retries(retries)).await
 /// # }
 /// ```
 ///
-/// | If | the message |
-/// | --- | --- |
-/// | the handler returns [`HandlerError::retry_after`](crate::HandlerError::retry_after) | comes back after that delay |
-/// | the handler returns [`HandlerError::permanent`](crate::HandlerError::permanent) | is sent to the dead-letter queue, and then deleted from its own queue |
-/// | its key is completed with another payload, and the record is kept for at least 14 more days | can never succeed, so it is moved like a permanent error |
-/// | its version guard finds the same version with other contents, or fails while another guard holds | can never succeed, so it is moved like a permanent error |
-/// | another attempt holds its key, or the key of a `run` whose error the handler returns | comes back when that attempt's lease ends |
-/// | it fails in any other way | comes back after the [`backoff`](Self::backoff), or else after the visibility timeout |
-/// | it was not started | comes back after the visibility timeout, or together with the failed message of its FIFO group |
+/// A failed message comes back after the delay of
+/// [`HandlerError::retry_after`](crate::HandlerError::retry_after), after the
+/// [`backoff`](Self::backoff), or by default after the visibility timeout.
+/// `docs/errors.md#when-each-failure-comes-back` has all cases, and says which failures are moved like
+/// a [`HandlerError::permanent`](crate::HandlerError::permanent).
 ///
-/// The function's role needs `sqs:ChangeMessageVisibility` and `sqs:GetQueueAttributes` on the
-/// queue, and `sqs:SendMessage` on its dead-letter queue. If that queue has a customer managed KMS
-/// key, the role also needs `kms:GenerateDataKey` and `kms:Decrypt` on the key.
+/// The function's role needs the permissions in `docs/permissions.md#sqsretries`.
 ///
 /// After the batch, the crate sends one request to SQS per ten unfinished messages. It reserves a
 /// tenth of the invocation's time for these requests, but at most one second. It also keeps a
@@ -80,36 +74,10 @@ const RESERVE: Duration = Duration::from_secs(1);
 ///
 /// - The message is retried as usual if a permanent error comes from your decoder, or if your
 ///   handler passes on a mismatch from `Idempotency::run`.
-/// - Lambda deletes the message only after the dead-letter queue has accepted it. If the function
-///   crashes in between, the message comes back and fails again. The dead-letter queue then holds
-///   it twice.
-/// - The attributes below are still on the message after a redrive. If you compute the key with
-///   `Key::from_fn`, or with `key_by` after your own decoder, make sure that the key does not depend
-///   on them. Otherwise the redriven message has a new key, and can repeat its calls to other
-///   services.
-///
-/// # The attributes of a dead letter
-///
-/// The crate adds these message attributes to a dead letter:
-///
-/// | Attribute | Value |
-/// | --- | --- |
-/// | `LambdaIdempotencyIdentity` | The id that the message had when it was first sent. With it, the message finds its record again after a redrive. |
-/// | `FailureReason` | The text of the error, up to 1,000 characters. |
-/// | `OriginalMessageId` | The id that the message had in the queue that it has just left. |
-/// | `OriginalMessageDeduplicationId` | The deduplication id that it had there, if that is a FIFO queue. |
-///
-/// If your producer uses one of these names, the crate replaces that attribute. SQS allows ten
-/// attributes per message. The crate keeps your producer's other attributes, and adds its own in
-/// the order above while there is room.
-///
-/// On a FIFO queue, a dead letter keeps its message group, and its deduplication id is the message
-/// id.
-///
-/// If there is no room for the original message id, and a key may depend on that id, the message
-/// comes back instead, with a warning. The default key depends on it, and the crate assumes the same
-/// of `Key::from_fn`, of `key_by` after `sqs_with`, and of `MissingKey::RunUnprotected`. The crate
-/// can't see the keys that your handler passes to `Idempotency::run`, so take those from the body.
+/// - If the function crashes during a move, the dead-letter queue can hold the message twice.
+/// - A move adds up to four message attributes, which your key must not depend on. A message
+///   without room for them may come back instead. See
+///   `docs/errors.md#the-attributes-of-a-dead-letter`.
 #[derive(Clone)]
 pub struct SqsRetries {
     clients: Clients,
@@ -187,7 +155,7 @@ impl RetryControl<'_> {
     /// this phase may use.
     fn budget(&self, share: fn(Duration) -> Duration) -> RetryBudget<'_> {
         let now = self.clock.now();
-        let time = share(left(self.deadlines.stop_at, now)).min(MAX_WAIT);
+        let time = share(left(self.deadlines.stop_at, now)).min(MAX_PHASE_TIME);
         RetryBudget::until(now + time, self.clock)
     }
 

@@ -8,7 +8,9 @@ use aws_sdk_sqs::config::endpoint::{DefaultResolver, Params, ResolveEndpoint};
 /// works with an emulator, which finds the queue by the URL's path.
 pub(super) async fn url(arn: &str) -> Option<String> {
     let mut parts = arn.split(':').skip(3);
-    let (region, account, name) = (parts.next()?, parts.next()?, parts.next()?);
+    let region = parts.next()?;
+    let account = parts.next()?;
+    let name = parts.next()?;
     if region.is_empty() || name.is_empty() {
         return None;
     }

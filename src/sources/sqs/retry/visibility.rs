@@ -21,9 +21,9 @@ pub(super) async fn change(clients: &Clients, budget: &RetryBudget<'_>, delays: 
     let mut reasons = Vec::new();
     let mut again = Vec::new();
     for (delay, reason) in send_delays(clients, budget, &delays).await {
-        match delay.shorter.filter(|_| reason.contains(TOO_LONG)) {
-            Some(seconds) => again.push(Delay { seconds, ..*delay }),
-            None => reasons.push(reason),
+        match delay.shorter {
+            Some(seconds) if reason.contains(TOO_LONG) => again.push(Delay { seconds, ..*delay }),
+            _ => reasons.push(reason),
         }
     }
     let refused = send_delays(clients, budget, &again).await;

@@ -63,7 +63,8 @@ struct Batch {
 impl<B: Send + 'static> Batches<B> {
     /// Processes a batch that has just been received. Fails only if the worker can't go on.
     pub(super) async fn process(&self, messages: Vec<Message>) -> Result<Ended, Error> {
-        let (queue, now) = (&self.queue, self.queue.clock.now());
+        let queue = &self.queue;
+        let now = queue.clock.now();
         let mut batch = Batch {
             waiting: messages,
             done: Vec::new(),
@@ -122,7 +123,8 @@ impl<B: Send + 'static> Batches<B> {
         if is_hidden_for_round(batch) {
             return Ok(());
         }
-        let (now, until) = (queue.clock.now(), self.request_deadline());
+        let now = queue.clock.now();
+        let until = self.request_deadline();
         // The round begins only after these requests, which may take `TIME_TO_DELETE`, too.
         let needed = TIME_TO_DELETE + self.timeout + TIME_TO_DELETE;
         let longest = left(batch.received_at + MAX_HOLD, now);
@@ -143,9 +145,9 @@ impl<B: Send + 'static> Batches<B> {
     /// Returns whether a FIFO message group has messages that are done, and none that wait. SQS
     /// delivers no further message of that group until those are deleted.
     fn has_finished_group(&self, batch: &Batch) -> bool {
-        let group_of = |message| self.queue.fifo_group(message);
-        let waiting = Vec::from_iter(batch.waiting.iter().filter_map(group_of));
-        let mut done = batch.done.iter().filter_map(group_of);
+        let fifo_group = |message| self.queue.fifo_group(message);
+        let waiting = Vec::from_iter(batch.waiting.iter().filter_map(fifo_group));
+        let mut done = batch.done.iter().filter_map(fifo_group);
         done.any(|group| !waiting.contains(&group))
     }
 
@@ -169,7 +171,7 @@ impl<B: Send + 'static> Batches<B> {
         let messages = std::mem::take(&mut batch.waiting);
         let records = messages
             .iter()
-            .map(|one| to_lambda_record(one, &self.queue.arn));
+            .map(|message| to_lambda_record(message, &self.queue.arn));
         let records = SqsBatch::from_records(records);
         let mut context = Context::default();
         context.deadline = epoch_millis(deadline);

@@ -48,8 +48,8 @@ impl QueueError {
             _ => return Self::temporary(reason, is_client_error),
         };
         let reason = reason.trim_end_matches('.');
-        let what = format!("the worker can't use the queue {url:?}: {reason}. {advice}");
-        Self::Fatal(Error::new(ErrorKind::Configuration, what))
+        let text = format!("the worker can't use the queue {url:?}: {reason}. {advice}");
+        Self::Fatal(Error::new(ErrorKind::Configuration, text))
     }
 
     pub(super) fn no_answer() -> Self {
@@ -63,19 +63,20 @@ impl QueueError {
 
 /// Returns the error for a first request that has failed for any other reason than a fatal one.
 pub(super) fn not_reached(url: &str, reason: &str) -> Error {
-    let what = format!(
+    let text = format!(
         "the worker can't reach the queue {url:?}: {reason}. Check the URL, and the endpoint and \
          credentials of the SQS client"
     );
-    Error::new(ErrorKind::Configuration, what)
+    Error::new(ErrorKind::Configuration, text)
 }
 
 /// Returns the error for polls that have all failed for this long, the last one for this `reason`.
 pub(super) fn no_good_poll(url: &str, time: Duration, reason: &str) -> Error {
-    let (seconds, reason) = (time.as_secs(), reason.trim_end_matches('.'));
-    let what = format!(
+    let seconds = time.as_secs();
+    let reason = reason.trim_end_matches('.');
+    let text = format!(
         "every poll of the queue {url:?} has failed for {seconds} seconds: {reason}. Check the \
          credentials of the process, its network, and the queue's KMS key"
     );
-    Error::new(ErrorKind::Configuration, what)
+    Error::new(ErrorKind::Configuration, text)
 }

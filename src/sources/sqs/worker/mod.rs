@@ -41,7 +41,7 @@ use crate::sending::outbox::Outbox;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// SQS hides a message for 12 hours at most, which has to cover the timeout and the deletion.
-const MAX_TIMEOUT: Duration = Duration::from_secs(11 * 60 * 60);
+const MAX_TIMEOUT: Duration = Duration::from_hours(11);
 
 impl<B> SqsService<B> {
     /// Runs this service without Lambda: returns a worker that polls the queue at this URL itself.
@@ -200,9 +200,9 @@ impl<B: Send + 'static> Worker<B> {
     /// Checks the settings and the queue, and spawns the worker's tasks.
     async fn start(self, stop: &Stop) -> Result<JoinSet<Result<(), Error>>, Error> {
         if self.timeout.is_zero() || self.timeout > MAX_TIMEOUT {
-            let what = "the worker's `timeout` has to be above zero and at most 11 hours, because SQS \
+            let text = "the worker's `timeout` has to be above zero and at most 11 hours, because SQS \
                         can't hide a message for much longer";
-            return Err(Error::new(ErrorKind::Configuration, what));
+            return Err(Error::new(ErrorKind::Configuration, text));
         }
         self.service.check_settings()?;
         let clock = Arc::clone(self.clock());
@@ -258,7 +258,7 @@ async fn relay(
     stop: Stop,
     has_swept: tokio::sync::oneshot::Sender<()>,
 ) -> Result<(), Error> {
-    const INTERVAL: Duration = Duration::from_secs(60);
+    const INTERVAL: Duration = Duration::from_mins(1);
     const MAX_SWEEP_TIME: Duration = Duration::from_secs(55);
     let mut has_swept = Some(has_swept);
     loop {

@@ -20,10 +20,10 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 /// Once no poll has succeeded for this long, a failed poll needs a person, and is logged as an
 /// error.
-const ERROR_AFTER: Duration = Duration::from_secs(60);
+const ERROR_AFTER: Duration = Duration::from_mins(1);
 
 /// For how long SQS accepts a `ReceiveRequestAttemptId`.
-const ATTEMPT_ID_LIFETIME: Duration = Duration::from_secs(5 * 60);
+const ATTEMPT_ID_LIFETIME: Duration = Duration::from_mins(5);
 
 /// What all pollers of a worker share.
 pub(super) struct Poller<B> {
@@ -46,30 +46,31 @@ impl<B: Send + 'static> Poller<B> {
     pub(super) async fn run(self: Arc<Self>) -> Result<(), Error> {
         // A poll asks for no more messages than the service starts at once.
         let full_batch = self.batches.service.concurrency.min(MAX_ENTRIES);
-        let (mut most, mut backoff) = (full_batch, FIRST_BACKOFF);
-        while let Some(messages) = self.receive(most).await? {
+        let mut max_messages = full_batch;
+        let mut backoff = FIRST_BACKOFF;
+        while let Some(messages) = self.receive(max_messages).await? {
             if messages.is_empty() {
                 continue;
             }
             let ended = self.batches.process(messages).await?;
             if ended.has_done_message {
-                (most, backoff) = (full_batch, FIRST_BACKOFF);
+                max_messages = full_batch;
+                backoff = FIRST_BACKOFF;
             } else if ended.has_store_failure {
                 // At full speed, each message of the backlog would soon reach `maxReceiveCount`.
                 tracing::warn!(
                     "DynamoDB has failed and no message of the batch is done, so the worker pauses, \
                      and receives one message at a time until one succeeds"
                 );
-                most = 1;
+                max_messages = 1;
                 self.back_off(&mut backoff, Duration::MAX).await;
             }
         }
         Ok(())
     }
 
-    /// Receives up to `most` messages, and retries with backoff. Returns `None` if the worker has
-    /// to stop.
-    async fn receive(&self, most: usize) -> Result<Option<Vec<Message>>, Error> {
+    /// Receives messages, and retries with backoff. Returns `None` if the worker has to stop.
+    async fn receive(&self, max_messages: usize) -> Result<Option<Vec<Message>>, Error> {
         let Batches { queue, stop, .. } = &self.batches;
         let mut backoff = FIRST_BACKOFF;
         // If an answer is lost, a FIFO queue gives the same messages to a retry with the same id.
@@ -79,7 +80,7 @@ impl<B: Send + 'static> Poller<B> {
             let started = queue.clock.now();
             attempt.take_if(|(_, since)| elapsed(*since, started) >= ATTEMPT_ID_LIFETIME);
             let (id, _) = attempt.get_or_insert_with(|| (FencingToken::random(), started));
-            match queue.receive(most, id.as_str(), stop).await {
+            match queue.receive(max_messages, id.as_str(), stop).await {
                 Ok(messages) => {
                     *locked(&self.failing_since) = None;
                     return Ok(Some(messages));

@@ -37,7 +37,7 @@ pub(super) const TIME_TO_DELETE: Duration = Duration::from_secs(5);
 
 /// For how long after its receive the worker can keep a message hidden. SQS allows 12 hours, but
 /// its count may have begun with a poll that the worker has repeated for five minutes.
-pub(super) const MAX_HOLD: Duration = Duration::from_secs(12 * 60 * 60 - 6 * 60);
+pub(super) const MAX_HOLD: Duration = Duration::from_mins(12 * 60 - 6);
 
 /// After this time, a message that was handed back is visible again. Without it, an open poll of
 /// the worker that is stopping would receive the message.
@@ -72,22 +72,22 @@ impl Queue {
             .attribute_names(QueueAttributeName::QueueArn)
             .attribute_names(QueueAttributeName::RedrivePolicy)
             .attribute_names(QueueAttributeName::VisibilityTimeout);
-        let what = (url.as_str(), "sqs:GetQueueAttributes");
-        let answer = match within_time(request.send(), what, clock.as_ref(), stop).await {
+        let url_and_action = (url.as_str(), "sqs:GetQueueAttributes");
+        let answer = match within_time(request.send(), url_and_action, clock.as_ref(), stop).await {
             Ok(answer) => answer,
             Err(QueueError::Fatal(error)) => return Err(error),
             Err(QueueError::Temporary { reason, .. }) => return Err(not_reached(&url, &reason)),
         };
         let mut attributes = answer.attributes.unwrap_or_default();
-        let of_queue = attributes
+        let queue_timeout = attributes
             .get(&QueueAttributeName::VisibilityTimeout)
             .and_then(|seconds| seconds.parse().ok());
-        let of_queue = Duration::from_secs(of_queue.unwrap_or(0));
+        let queue_timeout = Duration::from_secs(queue_timeout.unwrap_or(0));
         Ok(Self {
             arn: attributes
                 .remove(&QueueAttributeName::QueueArn)
                 .unwrap_or_default(),
-            visibility_timeout: of_queue.max(timeout + TIME_TO_DELETE),
+            visibility_timeout: queue_timeout.max(timeout + TIME_TO_DELETE),
             max_receive_count: attributes
                 .get(&QueueAttributeName::RedrivePolicy)
                 .and_then(|policy| max_receive_count(policy)),
@@ -104,7 +104,10 @@ impl Queue {
 
     /// Returns the message's group, if this is a FIFO queue.
     pub(super) fn fifo_group<'m>(&self, message: &'m Message) -> Option<&'m str> {
-        attribute(message, &MessageSystemAttributeName::MessageGroupId).filter(|_| self.is_fifo())
+        if !self.is_fifo() {
+            return None;
+        }
+        attribute(message, &MessageSystemAttributeName::MessageGroupId)
     }
 
     /// Returns how many more times SQS would deliver the message, or `None` if there is no limit.
@@ -119,11 +122,11 @@ impl Queue {
         )
     }
 
-    /// Waits for up to `most` messages. It asks for all attributes, because keys, FIFO order and
+    /// Waits for up to `max_messages` messages. It asks for all attributes, because keys, FIFO order and
     /// traces depend on them.
     pub(super) async fn receive(
         &self,
-        most: usize,
+        max_messages: usize,
         attempt_id: &str,
         stop: &Stop,
     ) -> Result<Vec<Message>, QueueError> {
@@ -131,14 +134,14 @@ impl Queue {
             .polling_client
             .receive_message()
             .queue_url(&self.url)
-            .set_max_number_of_messages(most.try_into().ok())
+            .set_max_number_of_messages(max_messages.try_into().ok())
             .wait_time_seconds(seconds(POLL_TIME))
             .visibility_timeout(seconds(self.visibility_timeout))
             .message_system_attribute_names(MessageSystemAttributeName::All)
             .message_attribute_names("All")
             .set_receive_request_attempt_id(self.is_fifo().then(|| attempt_id.to_owned()));
-        let what = (self.url.as_str(), "sqs:ReceiveMessage");
-        let answer = within_time(request.send(), what, self.clock.as_ref(), stop).await?;
+        let url_and_action = (self.url.as_str(), "sqs:ReceiveMessage");
+        let answer = within_time(request.send(), url_and_action, self.clock.as_ref(), stop).await?;
         Ok(answer.messages.unwrap_or_default())
     }
 
@@ -158,13 +161,17 @@ impl Queue {
             let request = self.client.delete_message_batch().queue_url(&self.url);
             match request.set_entries(Some(entries)).send().await {
                 Ok(answer) => Ok(Entries {
-                    taken: answer.successful.into_iter().map(|one| one.id).collect(),
+                    taken: answer
+                        .successful
+                        .into_iter()
+                        .map(|entry| entry.id)
+                        .collect(),
                     failed: answer.failed,
                 }),
                 Err(error) => {
                     let reason = reason(&error);
-                    let what = (self.url.as_str(), "sqs:DeleteMessage");
-                    if let QueueError::Fatal(error) = QueueError::classify(error, what) {
+                    let url_and_action = (self.url.as_str(), "sqs:DeleteMessage");
+                    if let QueueError::Fatal(error) = QueueError::classify(error, url_and_action) {
                         fatal.get_or_init(|| error);
                     }
                     Err(reason)
@@ -296,13 +303,13 @@ fn seconds(time: Duration) -> i32 {
     i32::try_from(time.as_millis().div_ceil(1000)).unwrap_or(i32::MAX)
 }
 
-/// Waits for the answer to a request. `what` is the queue's URL, and the request's name in IAM.
+/// Waits for the answer to a request. The action is the request's name in IAM.
 ///
 /// A request to stop does not abort a poll at once. SQS could still give messages to an aborted
 /// poll, and each would lose a receive. So the wait ends only when the poll is overdue.
 async fn within_time<T, E>(
     request: impl Future<Output = Result<T, SdkError<E>>>,
-    what: (&str, &str),
+    url_and_action: (&str, &str),
     clock: &dyn Clock,
     stop: &Stop,
 ) -> Result<T, QueueError>
@@ -314,7 +321,7 @@ where
     let answer = pin!(budget.call(Box::pin(request)));
     match select(answer, pin!(stop.after(POLL_TIME))).await {
         Either::Left((RequestOutcome::Answered(answer), _)) => {
-            answer.map_err(|error| QueueError::classify(error, what))
+            answer.map_err(|error| QueueError::classify(error, url_and_action))
         }
         _ => Err(QueueError::no_answer()),
     }
