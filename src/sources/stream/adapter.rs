@@ -118,9 +118,9 @@ impl<B, S: Source> StreamAdapter<B, S> {
             content,
         };
         let mut other_ids = Vec::new();
-        let mut of_content = self.tell_parts_apart(&source, &lane, &mut identity);
+        let mut content_fingerprint = self.tell_parts_apart(&source, &lane, &mut identity);
         if !self.has_key_by() {
-            of_content = of_content.or_else(|| (self.reader.content)(&source));
+            content_fingerprint = content_fingerprint.or_else(|| (self.reader.content)(&source));
         } else if let (Some(identity), Some(_)) = (&mut identity, &self.parking)
             && let Some(content) = (self.reader.content)(&source)
         {
@@ -139,8 +139,8 @@ impl<B, S: Source> StreamAdapter<B, S> {
             age: None,
         };
         let (mut fingerprint, problem) = match self.chosen_fingerprint(&source) {
-            Ok(fingerprint) => (of_content.or(fingerprint), problem),
-            Err(error) => (of_content, problem.or(Some(error))),
+            Ok(fingerprint) => (content_fingerprint.or(fingerprint), problem),
+            Err(error) => (content_fingerprint, problem.or(Some(error))),
         };
         let read = match problem {
             Some(problem) => Err(problem),
@@ -240,7 +240,8 @@ impl<B, S: Source> StreamAdapter<B, S> {
             Lane::Named(key) => key.as_str(),
             _ => "",
         };
-        let (payload, keys) = ((self.reader.payload)(source), (self.reader.keys)(source));
+        let payload = (self.reader.payload)(source);
+        let keys = (self.reader.keys)(source);
         match keys.get(HEADERS) {
             Some(headers) => sha256_hex(&[key, &payload_text(&payload), &payload_text(headers)]),
             None => sha256_hex(&[key, &payload_text(&payload)]),
@@ -254,7 +255,7 @@ impl<B, S: Source> StreamAdapter<B, S> {
         match (&self.key, is_read) {
             (KeySource::Record(()), _) => ParkedKey::Identity(key),
             (KeySource::Body(_), false) => ParkedKey::Unknown(key),
-            (KeySource::Body(_), true) => ParkedKey::OfUser {
+            (KeySource::Body(_), true) => ParkedKey::FromBody {
                 key,
                 identity: identity.map(str::to_owned),
             },

@@ -75,7 +75,8 @@ fn parts(message: &[u8]) -> Option<Vec<Part>> {
         start..start + bytes.len()
     };
     let part = |record: &[u8]| {
-        let (mut key, mut data) = (None, None);
+        let mut key = None;
+        let mut data = None;
         for field in Fields(record) {
             match field? {
                 (1, Value::Number(index)) => key = keys.get(usize::try_from(index).ok()?),

@@ -13,7 +13,6 @@ type Decode<B, S> = dyn Fn(&S) -> Result<B, Error> + Send + Sync;
 /// pointers name.
 type DecodeAndHash<B, S> = fn(&S, &[Pointer]) -> Result<(B, Option<Fingerprint>), Error>;
 
-/// The decoder of one service.
 pub(super) struct Decoder<B, S> {
     pub(super) body: Arc<Decode<B, S>>,
     /// `None` for a user's decoder, which counts as reading the whole payload.

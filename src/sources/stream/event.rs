@@ -117,11 +117,11 @@ impl Names {
         }
     }
 
-    pub(super) fn refuse(&self, what: &str) -> Error {
+    pub(super) fn refuse(&self, defect: &str) -> Error {
         Error::new(
             ErrorKind::Event,
             format!(
-                "not {} event: {what}. Invoke the function through an event source mapping of that kind, or \
+                "not {} event: {defect}. Invoke the function through an event source mapping of that kind, or \
                  with an event of that shape",
                 self.event
             ),

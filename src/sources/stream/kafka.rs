@@ -391,12 +391,12 @@ impl Partition<'_> {
     }
 }
 
-fn number<N: std::str::FromStr>(of: &Members<'_>, name: &str, fault: &mut Fault) -> Option<N> {
-    let text = fault.keep(of.number(name))?;
+fn number<N: std::str::FromStr>(members: &Members<'_>, name: &str, fault: &mut Fault) -> Option<N> {
+    let text = fault.keep(members.number(name))?;
     let number = text.parse().ok();
     if number.is_none() {
-        let what = format!("`{name}` is not a whole number in its range");
-        fault.keep::<()>(Err(unreadable(what)));
+        let defect = format!("`{name}` is not a whole number in its range");
+        fault.keep::<()>(Err(unreadable(defect)));
     }
     number
 }

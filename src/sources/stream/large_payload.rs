@@ -23,7 +23,7 @@ const PART_BYTES: usize = 350 * 1024;
 pub(super) const MAX_PAYLOAD_BYTES: usize = 10 * PART_BYTES;
 
 const PARTS: &str = "payload_parts";
-const PART_OF: &str = "part_of";
+const PARENT_ID: &str = "part_of";
 const DATA: &str = "data";
 
 /// Moves a large payload out of the parked item with this id, and returns the items that hold it.
@@ -38,12 +38,13 @@ pub(super) fn split_payload(id: &str, item: &mut Item) -> Vec<Item> {
         return Vec::new();
     }
     let name = sha256_hex(&[id, &sha256(data)]);
-    let (mut ids, mut parts) = (Vec::new(), Vec::new());
+    let mut ids = Vec::new();
+    let mut parts = Vec::new();
     for (number, data) in pieces(data).enumerate() {
         let own_id = AttributeValue::S(format!("part:{name}:{number}"));
         parts.push(Item::from([
             ("id".to_owned(), own_id.clone()),
-            (PART_OF.to_owned(), AttributeValue::S(id.to_owned())),
+            (PARENT_ID.to_owned(), AttributeValue::S(id.to_owned())),
             (DATA.to_owned(), encode_payload(data)),
         ]));
         ids.push(own_id);
@@ -56,10 +57,14 @@ pub(super) fn split_payload(id: &str, item: &mut Item) -> Vec<Item> {
 /// Cuts data into pieces that fit into an item. Text is cut between characters, so that its pieces
 /// are strings, too: a scan that decodes items as JSON would fail at binary data.
 fn pieces(data: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let (text, mut start) = (std::str::from_utf8(data).ok(), 0);
+    let text = std::str::from_utf8(data).ok();
+    let mut start = 0;
     std::iter::from_fn(move || {
-        let mut ends = (start + 1..=data.len().min(start + PART_BYTES)).rev();
-        let end = ends.find(|end| text.is_none_or(|text| text.is_char_boundary(*end)))?;
+        if start == data.len() {
+            return None;
+        }
+        let limit = data.len().min(start + PART_BYTES);
+        let end = text.map_or(limit, |text| text.floor_char_boundary(limit));
         data.get(std::mem::replace(&mut start, end)..end)
     })
 }
@@ -103,7 +108,7 @@ pub async fn join_parked(
     table: &str,
     mut item: HashMap<String, AttributeValue>,
 ) -> Result<HashMap<String, AttributeValue>, Error> {
-    if item.contains_key(PART_OF) {
+    if item.contains_key(PARENT_ID) {
         return Err(unreadable(
             "this item holds only a part of a payload. Pass the parked item that its `part_of` \
              names, and scan the table with the filter `attribute_not_exists(part_of)`",

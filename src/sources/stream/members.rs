@@ -53,7 +53,6 @@ fn convert<V, T>(
     value.map(|value| read(value).ok_or_else(wrong)).transpose()
 }
 
-/// Returns the error of a record that can't be read.
-pub(super) fn unreadable(what: impl Into<String>) -> Error {
-    Error::new(ErrorKind::Decode, what)
+pub(super) fn unreadable(text: impl Into<String>) -> Error {
+    Error::new(ErrorKind::Decode, text)
 }

@@ -44,9 +44,8 @@ use crate::transaction::write::Write;
 
 /// The size limit for each other attribute of a parked item, such as the record's key or its
 /// headers.
-const MAX_KEY_BYTES: usize = 16 * 1024;
+const MAX_ATTRIBUTE_BYTES: usize = 16 * 1024;
 
-/// The maximum length of a parked item's `reason`, in characters.
 const MAX_REASON_CHARS: usize = 2_000;
 
 const UNKNOWN_KEY: &str = "its key or fingerprint is unknown, so run it within the retention; after that, first make sure \
@@ -94,7 +93,7 @@ pub(super) enum ParkedKey {
     /// reprocessed and the producer also sends it again, both take effect.
     Unknown(String),
     /// The user's key, which other payloads may have, too.
-    OfUser {
+    FromBody {
         key: String,
         identity: Option<String>,
     },
@@ -147,7 +146,7 @@ impl ParkingContext {
                 let error = error.with_note(UNKNOWN_KEY);
                 marked(self.puts(identity, self.item(None, error)))
             }
-            ParkedKey::OfUser { key, identity } => {
+            ParkedKey::FromBody { key, identity } => {
                 let item = self.item(Some(key), error);
                 // The parking table may still hold an item with this key whose idempotency record
                 // has expired. That item is the only copy of its payload and must not be
@@ -191,10 +190,7 @@ impl ParkingContext {
     }
 
     fn text(&self, name: &str) -> Cow<'_, str> {
-        self.content()
-            .get(name)
-            .map(payload_text)
-            .unwrap_or_default()
+        self.content().get(name).map_or_default(payload_text)
     }
 
     /// Returns a hash of the payload and headers, which tells a corrected record from one that was
@@ -225,27 +221,27 @@ impl ParkingContext {
             item.insert("sent_at_ms".to_owned(), millis);
         }
         for (name, value) in self.content() {
-            let most = if name == PAYLOAD {
+            let max_bytes = if name == PAYLOAD {
                 MAX_PAYLOAD_BYTES
             } else {
-                MAX_KEY_BYTES
+                MAX_ATTRIBUTE_BYTES
             };
-            if stored_bytes(value) <= most {
+            if stored_bytes(value) <= max_bytes {
                 item.insert(name.clone(), value.clone());
             } else {
-                let what = format!(
+                let detail = format!(
                     "`{name}` is too large to be parked, so read it from the stream before it expires"
                 );
-                error = Error::new(error.kind(), what).with_source(error);
+                error = Error::new(error.kind(), detail).with_source(error);
             }
         }
-        let is_too_long = redriven.is_some_and(|key| key.len() > MAX_KEY_BYTES);
+        let is_too_long = redriven.is_some_and(|key| key.len() > MAX_ATTRIBUTE_BYTES);
         if is_too_long {
             error = error.with_note(&format!(
                 "`redrive_key` is too large to be parked: it is the record's key and {REDRIVE}"
             ));
         }
-        let redriven = redriven.filter(|_| !is_too_long);
+        let redriven = if is_too_long { None } else { redriven };
         let reason: String = error.to_string().chars().take(MAX_REASON_CHARS).collect();
         item.extend([text("reason", reason)]);
         item.extend(redriven.map(|key| text("redrive_key", [key, REDRIVE].concat())));
@@ -317,7 +313,7 @@ impl ParkingContext {
         result: &Result<Success, Error>,
         is_to_park: impl Fn(&Error) -> bool,
     ) -> Option<(RecordKey, Prepared)> {
-        let ParkedKey::OfUser {
+        let ParkedKey::FromBody {
             key,
             identity: Some(identity),
         } = &self.key
@@ -331,9 +327,10 @@ impl ParkingContext {
             },
             // The mark of a parked key is compared even if the service compares nothing.
             Ok(Success::Duplicate { data, .. }) => {
-                let is_of_other = |mark: &ParkedMark| mark.parked_payload != self.fingerprint();
+                let has_other_payload =
+                    |mark: &ParkedMark| mark.parked_payload != self.fingerprint();
                 (
-                    Some(ParkedMark::read(data.as_ref()).filter(is_of_other)?),
+                    Some(ParkedMark::read(data.as_ref()).filter(has_other_payload)?),
                     true,
                 )
             }
@@ -341,12 +338,12 @@ impl ParkingContext {
         };
         // P3. With a redrive key, this payload would be applied on top of a completed one, or reuse
         // the calls that were made for another (S13).
-        let (redriven, what) = match mark {
+        let (redriven, detail) = match mark {
             Some(mark) if !mark.has_called_others => (Some(key.as_str()), OTHER_WAS_PARKED),
             None if is_completed => (None, OTHER_WAS_COMPLETED),
             _ => (None, OTHER_MAY_HAVE_CALLED),
         };
-        let error = Error::new(ErrorKind::PayloadMismatch, what);
+        let error = Error::new(ErrorKind::PayloadMismatch, detail);
         Some((
             RecordKey::Own(identity.clone()),
             self.write_set(self.puts(identity, self.item(redriven, error)), false),
@@ -383,13 +380,16 @@ async fn attempt_again(
     identity: Option<RecordKey>,
     write_set: impl FnOnce(Attempt) -> Prepared + Send,
 ) -> AttemptReport {
-    let (shared, deadlines) = (circumstances.shared, circumstances.deadlines);
+    let shared = circumstances.shared;
+    let deadlines = circumstances.deadlines;
     let protection = match identity {
         Some(identity) => protect_identity(identity, shared),
         None => circumstances.protection.clone(),
     };
-    let (engine, alone) = (&shared.engine, Surroundings::default());
-    let (now, handler) = (engine.clock.now(), |attempt| ready(Ok(write_set(attempt))));
+    let engine = &shared.engine;
+    let alone = Surroundings::default();
+    let now = engine.clock.now();
+    let handler = |attempt| ready(Ok(write_set(attempt)));
     engine
         .attempt(protection, deadlines, now, alone, handler)
         .await

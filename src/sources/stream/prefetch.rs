@@ -111,9 +111,9 @@ impl<B: Send + 'static, S: Source> Prefetcher<'_, B, S> {
         if !self.processor.idempotency.shared().keeps_records() {
             return;
         }
-        let id_of =
+        let id_to_read =
             |record: &KeyedRecord<B, S>| self.processor.id_to_read(record.ready.as_ref().ok()?);
-        let ids: Vec<_> = records.iter().map(Box::as_ref).map(id_of).collect();
+        let ids: Vec<_> = records.iter().map(Box::as_ref).map(id_to_read).collect();
         let others = records.iter().flat_map(|record| &record.other_ids);
         let all_ids = ids
             .iter()

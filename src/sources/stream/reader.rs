@@ -45,7 +45,6 @@ pub(super) struct Reader<S> {
     pub(super) table: fn(&S) -> Option<&str>,
 }
 
-/// The records of an event.
 pub(super) struct Batch<S> {
     pub(super) records: Vec<StreamRecord<S>>,
     pub(super) key_risk: Option<KeyRisk>,
@@ -79,12 +78,16 @@ impl<S> Copy for Reader<S> {}
 const MAX_DIGITS: usize = 129;
 
 /// Reads a sequence number. It stays text, because it has more digits than any number type.
-pub(super) fn sequence_number(of: &Members<'_>, name: &str, fault: &mut Fault) -> Option<String> {
-    let number = fault.keep(of.text(name))?;
+pub(super) fn sequence_number(
+    members: &Members<'_>,
+    name: &str,
+    fault: &mut Fault,
+) -> Option<String> {
+    let number = fault.keep(members.text(name))?;
     let is_number = number.len() <= MAX_DIGITS && number.bytes().all(|byte| byte.is_ascii_digit());
     if number.is_empty() || !is_number {
-        let what = format!("`{name}` is not a number of at most {MAX_DIGITS} digits");
-        fault.keep::<()>(Err(unreadable(what)));
+        let defect = format!("`{name}` is not a number of at most {MAX_DIGITS} digits");
+        fault.keep::<()>(Err(unreadable(defect)));
         return None;
     }
     Some(number)
@@ -92,9 +95,9 @@ pub(super) fn sequence_number(of: &Members<'_>, name: &str, fault: &mut Fault) -
 
 /// Decodes a Base64 field. If the value is not Base64, records an error in `fault` and returns the
 /// value as it was written, so that it can be parked.
-pub(super) fn base64(of: &Members<'_>, name: &str, fault: &mut Fault) -> Option<Vec<u8>> {
-    let Some(text) = fault.keep(of.text(name)) else {
-        return Some(of.get(name).ok()??.get().into());
+pub(super) fn base64(members: &Members<'_>, name: &str, fault: &mut Fault) -> Option<Vec<u8>> {
+    let Some(text) = fault.keep(members.text(name)) else {
+        return Some(members.get(name).ok()??.get().into());
     };
     json::decode_base64(&text).or_else(|| {
         fault.keep::<()>(Err(unreadable(format!("`{name}` is not valid Base64"))));

@@ -39,11 +39,11 @@ impl Fault {
         })
     }
 
-    /// Returns `value`. If it is `None`, keeps an error with the text `what`, unless there is an
+    /// Returns `value`. If it is `None`, keeps an error with this `text`, unless there is an
     /// earlier one.
-    pub(super) fn require<T>(&mut self, value: Option<T>, what: &str) -> Option<T> {
+    pub(super) fn require<T>(&mut self, value: Option<T>, text: &str) -> Option<T> {
         if value.is_none() {
-            self.0.get_or_insert_with(|| unreadable(what));
+            self.0.get_or_insert_with(|| unreadable(text));
         }
         value
     }

@@ -27,7 +27,8 @@ pub(super) struct Places {
 impl Places {
     /// Takes the place of each record, and the number of its messages.
     pub(super) fn new(records: impl Iterator<Item = (StreamPosition, usize)>) -> Self {
-        let (mut by_position, mut messages) = (BTreeMap::new(), 0);
+        let mut by_position = BTreeMap::new();
+        let mut messages = 0;
         for (place, count) in records {
             by_position.insert(messages, place);
             messages += count;

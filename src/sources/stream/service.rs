@@ -39,7 +39,7 @@ const PORTION: usize = 10_000;
 const DEFAULT_LINGER: Duration = Duration::from_millis(20);
 
 /// Returns the lane of a stream record in place of the one that its stream gives it.
-pub(super) type LaneOf<S> = dyn Fn(&S) -> Result<Lane, Error> + Send + Sync;
+pub(super) type FindLane<S> = dyn Fn(&S) -> Result<Lane, Error> + Send + Sync;
 
 /// A `tower` service that runs your handler for each record in a stream's batch. Create it with
 /// `Idempotency::kinesis`, `dynamodb_stream` or `kafka`, and pass it to `lambda_runtime::run`.
@@ -61,7 +61,7 @@ pub struct StreamService<B, S> {
     processor: Processor<StreamAdapter<B, S>>,
     concurrency: usize,
     /// The ordering key that the user has chosen with `order_by`.
-    pub(super) lane_of: Option<Arc<LaneOf<S>>>,
+    pub(super) find_lane: Option<Arc<FindLane<S>>>,
     is_in_order: bool,
     linger: Duration,
     responds_in_part: bool,
@@ -101,7 +101,7 @@ impl<B, S> StreamService<B, S> {
                 adapter,
             },
             concurrency: DEFAULT_CONCURRENCY,
-            lane_of: None,
+            find_lane: None,
             is_in_order: false,
             linger: DEFAULT_LINGER,
             responds_in_part: false,
@@ -224,12 +224,12 @@ impl<B, S> StreamService<B, S> {
             && let Some(first) = pointer.split('/').nth(1)
             && !members.contains(&first)
         {
-            let what = format!(
+            let text = format!(
                 "`{option}({pointer:?})` can't find anything in this stream, because its \
                  payload has only the fields {}. Name an attribute as in `/{usual}/amount`",
                 members.join(" and ")
             );
-            return Err(Error::new(ErrorKind::Configuration, what));
+            return Err(Error::new(ErrorKind::Configuration, text));
         }
         Ok(self)
     }
@@ -305,7 +305,7 @@ impl<B, S> StreamService<B, S> {
     }
 
     /// Moves stream records that can never succeed into this DynamoDB table, so that they do not
-    /// block their shard. The table's partition key is the string `id`.
+    /// block their shard. The table's partition key is the string `id`. By default, nothing is parked.
     ///
     /// A stream record is parked if your handler returns a
     /// [permanent](crate::HandlerError::permanent) error, or if its body does not decode or has no
@@ -321,66 +321,14 @@ impl<B, S> StreamService<B, S> {
     /// # }
     /// ```
     ///
-    /// One transaction marks the key as completed and writes an item with these attributes:
+    /// One transaction marks the key as completed and writes the item: see
+    /// `docs/parking.md#what-a-parked-item-contains`. A payload above 350 KiB is stored in further
+    /// items, which [`join_parked`](super::join_parked) reads. The attributes `key`, `headers` and
+    /// `redrive_key` are left out above 16 KiB. The records of a parked key and of its `redrive_key`
+    /// are kept for ten years.
     ///
-    /// | attribute | content |
-    /// | --- | --- |
-    /// | `id` | the consumer, followed by the idempotency key or the stream record's id |
-    /// | `consumer` | the consumer that parked the stream record |
-    /// | `reason` | the error, and up to five steps that have run, each by a hash of its name unless you set `log_keys` |
-    /// | `payload` | the data as a string, or as binary if it is not UTF-8, or null for a Kafka tombstone |
-    /// | `payload_parts` | in place of a `payload` above 350 KiB, the ids of the further items that hold it: see [`join_parked`](super::join_parked) |
-    /// | `redrive_key` | the key to pass to `Idempotency::run` when you reprocess the item |
-    /// | `source`, `record` | the kind of stream, and the stream record's id |
-    /// | `key` | the partition key, the item's primary key or the Kafka key |
-    /// | `stream` | the stream's ARN (Kinesis and DynamoDB) |
-    /// | `headers` | the headers (Kafka) |
-    /// | `sequence_number`, `is_expiry` | these values of a change (DynamoDB) |
-    /// | `sent_at_ms`, `parked_at` | Unix times, in milliseconds and in seconds |
-    ///
-    /// `key`, `headers` and `redrive_key` are left out above 16 KiB. `reason` may not mention a
-    /// completed call to `Idempotency::run` inside your handler, or one in a spawned task.
-    ///
-    /// The records of a parked key and of its `redrive_key` are kept for ten years. To use the key for
-    /// new work, delete its parked items, and then delete both records with
-    /// `lambda-idempotency forget`.
-    ///
-    /// # Items without a `redrive_key`
-    ///
-    /// `docs/parking.md#special-cases-with-key_by` says what to do if the item's `reason` is that
-    /// another payload has taken effect. These are the two other reasons.
-    ///
-    /// ## Another payload under this key may have taken effect
-    ///
-    /// An earlier stream record had the same key and other data, and your handler may have called
-    /// another service for it. If steps are on, the crate assumes that such a call was made whenever
-    /// the earlier stream record was retried. The new item has no `redrive_key`.
-    ///
-    /// 1. Wait until the earlier stream record is completed or parked, because its retries can
-    ///    still succeed.
-    /// 2. If the earlier data was right, delete the new item. Reprocess the earlier stream record
-    ///    only if it was parked.
-    /// 3. If the new data is a correction, undo what was done for the earlier stream record, and
-    ///    delete every item that has the earlier `redrive_key`. Then send the correction under a
-    ///    new key. If the correction was parked several times, use the same new key for all copies.
-    ///    If a step sends a key of your own, change that key, too, or the correction can get the
-    ///    charge that you have refunded.
-    ///
-    /// ## The body or the key could not be read
-    ///
-    /// The crate does not know this stream record's key, so the item has no `redrive_key`. After
-    /// your fix, work out the key that your `key_by` function returns now, and pass
-    /// [`CallKey::of_message(key)`](crate::CallKey::of_message) to `run`. `run` then uses the same
-    /// idempotency record that your function uses for a stream record with this key. If the
-    /// producer has sent a readable copy in the meantime, only one of the two takes effect.
-    ///
-    /// Do this within the retention, because the crate forgets a completed copy after that time. If
-    /// `run` returns `Done::Duplicate`, a copy has already been completed. Check by hand that this
-    /// copy had the same values as the parked item, because `run` does not compare them.
-    ///
-    /// `run` fails with `payload_mismatch` if another copy has run steps under this key and has not
-    /// finished. The item's `reason` cannot tell you about those steps. If you are sure that they
-    /// were run for the same data, pass `&()` as the payload to continue with their results.
+    /// If an item has no `redrive_key`, do not reprocess it in the usual way: see
+    /// `docs/parking.md#special-cases-with-key_by`.
     #[must_use]
     pub fn park_permanent(mut self, table: impl Into<String>) -> Self {
         self.processor.adapter.parking = Some(table.into().into());
@@ -416,15 +364,17 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             key_risk,
         } = (adapter.reader.read)(event.into().json(), self.original_servers.as_deref())?;
         self.check(&records)?;
-        if let Some(lane_of) = &self.lane_of {
+        if let Some(find_lane) = &self.find_lane {
             for record in &mut records {
-                record.lane = lane_of(&record.source)?;
+                record.lane = find_lane(&record.source)?;
             }
         }
-        if let Some(risk) = key_risk.filter(|_| self.needs_default_keys(&records)) {
+        if let Some(risk) = key_risk
+            && self.needs_default_keys(&records)
+        {
             match risk {
-                KeyRisk::Warning(what) => self.key_warning.call_once(|| tracing::warn!("{what}")),
-                KeyRisk::Refusal(what) => return Err(Error::new(ErrorKind::Configuration, what)),
+                KeyRisk::Warning(text) => self.key_warning.call_once(|| tracing::warn!("{text}")),
+                KeyRisk::Refusal(text) => return Err(Error::new(ErrorKind::Configuration, text)),
             }
         }
         let place = |record: &StreamRecord<S>| (record.place.clone(), record.parts.unwrap_or(1));
@@ -482,17 +432,17 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         let adapter = &self.processor.adapter;
         // With `key_by`, a record may still be parked under its identity, which holds the servers
         // of Kafka.
-        let is_of_kafka =
+        let is_from_kafka =
             |record: &StreamRecord<S>| record.source.origin().kind == SourceKind::Kafka;
         let uses_identity = !adapter.has_key_by()
-            || (adapter.parking.is_some() && records.first().is_some_and(is_of_kafka));
+            || (adapter.parking.is_some() && records.first().is_some_and(is_from_kafka));
         uses_identity && self.processor.idempotency.shared().needs_keys()
     }
 
     /// Fails the invocation for a mistake in the settings that would affect every record.
     fn check(&self, records: &[StreamRecord<S>]) -> Result<(), Error> {
         let adapter = &self.processor.adapter;
-        let wrong = |what: String| Err(Error::new(ErrorKind::Configuration, what));
+        let wrong = |text: String| Err(Error::new(ErrorKind::Configuration, text));
         if adapter
             .parking
             .as_ref()
@@ -525,8 +475,8 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             );
         }
         let parking = adapter.parking.as_deref().map(table_name);
-        if let Some(table) =
-            parking.filter(|_| parking == shared.engine.store.table().map(table_name))
+        if let Some(table) = parking
+            && parking == shared.engine.store.table().map(table_name)
         {
             return wrong(format!(
                 "the parking table {table:?} is also the idempotency table; use a separate table"
@@ -580,7 +530,7 @@ impl<B, S> Clone for StreamService<B, S> {
         Self {
             processor: self.processor.clone(),
             concurrency: self.concurrency,
-            lane_of: self.lane_of.clone(),
+            find_lane: self.find_lane.clone(),
             is_in_order: self.is_in_order,
             linger: self.linger,
             responds_in_part: self.responds_in_part,

@@ -131,7 +131,7 @@ impl<B> StreamService<B, DynamoDbRecord> {
     #[must_use]
     pub fn order_by(mut self, attribute: impl Into<String>) -> Self {
         let attribute = attribute.into();
-        self.lane_of = Some(Arc::new(move |record| record.lane_by(&attribute)));
+        self.find_lane = Some(Arc::new(move |record| record.lane_by(&attribute)));
         self
     }
 }
@@ -211,7 +211,8 @@ impl DynamoDbRecord {
         &self,
         mut decode: impl FnMut(Option<&str>, &str) -> Result<T, Error>,
     ) -> Result<Change<T>, Error> {
-        let (old, new) = (self.old.as_deref(), self.new.as_deref());
+        let old = self.old.as_deref();
+        let new = self.new.as_deref();
         match self.event_name.as_deref() {
             Some("INSERT") => Ok(Change::Insert(decode(new, "NewImage")?)),
             Some("MODIFY") => Ok(Change::Modify {
@@ -234,11 +235,11 @@ impl DynamoDbRecord {
         };
         let Some(value) = keys.get(attribute) else {
             let names = Vec::from_iter(keys.keys());
-            let what = format!(
+            let text = format!(
                 "`order_by({attribute:?})` names no attribute of the table's primary key, so \
                  nothing was run. Pass one of {names:?}"
             );
-            return Err(Error::new(ErrorKind::Configuration, what));
+            return Err(Error::new(ErrorKind::Configuration, text));
         };
         Ok(Lane::Named(value.get().to_owned()))
     }
