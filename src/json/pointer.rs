@@ -65,7 +65,7 @@ impl Pointer {
     }
 
     /// Returns the text of the pointer with this [short](Self::short) form, unless that is a digest.
-    pub(crate) fn expand_short(short: &str) -> Option<&str> {
+    pub(crate) fn text_unless_digest(short: &str) -> Option<&str> {
         (!short.starts_with('#')).then_some(short)
     }
 }

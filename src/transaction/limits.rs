@@ -118,7 +118,7 @@ fn check_total(writes: &[Write], result_bytes: usize) -> Result<(), LimitError> 
 
 /// Returns an upper bound of the bytes of these writes, for packing several commits into one
 /// transaction.
-pub(crate) fn writes_size(writes: &[Write]) -> usize {
+pub(crate) fn max_writes_size(writes: &[Write]) -> usize {
     writes
         .iter()
         .map(|write| {

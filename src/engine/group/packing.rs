@@ -69,7 +69,7 @@ impl Size {
             actions: 1 + commit.writes.len(),
             bytes: RECORD_OVERHEAD_BYTES
                 + result.map_or(0, String::len)
-                + limits::writes_size(&commit.writes),
+                + limits::max_writes_size(&commit.writes),
         }
     }
 }

@@ -375,7 +375,7 @@ impl Fingerprint {
             _ => compared
                 .strip_prefix("at:")?
                 .split(":at:")
-                .map(Pointer::expand_short)
+                .map(Pointer::text_unless_digest)
                 .collect(),
         };
         Some(Chosen { envelope, pointers })
