@@ -32,6 +32,7 @@ impl HandlerFailure {
         match (self.is_permanent, &self.unsettled) {
             (false, _) => ErrorKind::Handler,
             (true, None) => ErrorKind::PermanentHandler,
+            // The next attempt has to find out whether the call has taken effect.
             (true, Some(_)) => ErrorKind::Step,
         }
     }

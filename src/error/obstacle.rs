@@ -23,7 +23,7 @@ pub(crate) enum ObstacleKind {
     /// Another payload is completed or parked.
     OtherCompleted {
         /// Whether its record is kept for as long as SQS can keep a message.
-        outlasts_queue: bool,
+        outlives_message: bool,
         /// Whether the default comparison has found the difference, and not one that the user has
         /// chosen.
         is_by_default: bool,
@@ -46,8 +46,7 @@ impl Error {
             Cause::Condition(error) => error.obstacle()?,
             Cause::Handler(failure) => {
                 let kind = self.nested()?.obstacle()?.kind;
-                // G5. A final guard can drop the message, so it also has to wait for every unfinished
-                // `run`.
+                // G5. A final guard can drop the message, so it counts only if no `run` is unfinished.
                 let may_decide = if kind == ObstacleKind::FinalGuard {
                     failure.unsettled.is_none()
                 } else {

@@ -53,7 +53,7 @@ pub(crate) enum Progress {
         #[cfg_attr(not(feature = "streams"), allow(dead_code))]
         result: Option<String>,
         /// Whether its record is kept for as long as SQS can keep a message.
-        outlasts_queue: bool,
+        outlives_message: bool,
     },
 }
 
@@ -104,8 +104,10 @@ impl RecordError {
             Self::OtherPayload { progress, compared } => Some(match progress {
                 Progress::Claimed { .. } => ObstacleKind::OtherClaim,
                 Progress::HasSteps => ObstacleKind::OtherSteps,
-                Progress::Completed { outlasts_queue, .. } => ObstacleKind::OtherCompleted {
-                    outlasts_queue: *outlasts_queue,
+                Progress::Completed {
+                    outlives_message, ..
+                } => ObstacleKind::OtherCompleted {
+                    outlives_message: *outlives_message,
                     is_by_default: *compared == Compared::ByDefault,
                 },
             }),

@@ -98,7 +98,7 @@ impl Record {
 
     /// Returns whether the record is completed, and is kept for as long as SQS can keep a message
     /// that it has now. A message with another payload can then never succeed (I6).
-    pub(crate) fn outlasts_queue(&self, now: Moment) -> bool {
+    pub(crate) fn outlives_message(&self, now: Moment) -> bool {
         let message_end = Retention::QUEUE_MAX.expiration(now.seconds);
         self.is_completed() && self.expiration.is_none_or(|end| end >= message_end)
     }

@@ -1,7 +1,7 @@
 //! Decides what follows a refusal, for every source (docs/design.md, "What follows a refusal").
 //!
-//! A source only declares how its sender retries. No match here has a default for that, so a new
-//! obstacle or a new kind of sender has to be answered for each of the others.
+//! A source only declares how its sender retries. No match here has a wildcard, so a new
+//! obstacle or a new kind of sender forces a decision for each combination.
 
 use crate::error::{Error, Obstacle, ObstacleKind};
 
@@ -59,8 +59,8 @@ fn verdict(obstacle: Obstacle, retry: Retry) -> Verdict {
             PipeFromStream | Shard => Skip,
             ShardWithParking => Park,
         },
-        // A person may still save such a message, so it is never dropped. Parking keeps it, too. After
-        // another payload's steps, the work is not done, and its saved results are not ours (S13).
+        // An operator can still repair such a message, so it is never dropped, but it can be parked. If
+        // steps have run for another payload, their results can't be reused (S13).
         (UnorderedVersions, _) | (OtherCompleted { .. }, true) | (OtherSteps, false) => match retry
         {
             Queue | Invocation | PipeFromStream | Shard | Caller => Block,
@@ -74,12 +74,12 @@ fn verdict(obstacle: Obstacle, retry: Retry) -> Verdict {
         },
         (
             OtherCompleted {
-                outlasts_queue,
+                outlives_message,
                 is_by_default,
             },
             false,
         ) => match retry {
-            Queue if outlasts_queue => FailAlone,
+            Queue if outlives_message => FailAlone,
             // A mismatch of fields that the user has chosen keeps failing.
             PipeFromStream | Shard if is_by_default => Skip,
             Queue | Invocation | PipeFromStream | Shard | Caller => Block,

@@ -130,7 +130,7 @@ impl UtcTime {
     /// each decimal adds a value to the condition.
     const MAX_DECIMALS: usize = 9;
 
-    /// Returns the strings to compare with, or `None` if `text` is not a time in UTC.
+    /// Returns `None` if `text` is not a time in UTC.
     fn parse(text: &str) -> Option<Self> {
         // Java may append the name of the time zone, as in `…Z[UTC]`.
         let (instant, name) = text.split_at(text.find('[').unwrap_or(text.len()));

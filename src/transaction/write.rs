@@ -294,8 +294,8 @@ impl Write {
         self
     }
 
-    /// Gives a write that has no condition the opposite of conditions that have failed. `names` and
-    /// `values` replace its placeholders.
+    /// Sets the condition of an unconditional write in an alternative to the negation of the conditions
+    /// that have failed before it. `names` and `values` replace its placeholders.
     pub(super) fn set_opposite_condition(
         &mut self,
         condition: String,

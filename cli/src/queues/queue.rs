@@ -1,4 +1,4 @@
-//! Reads a dead-letter queue to its end, and makes the messages that stay visible again.
+//! Reads a dead-letter queue to its end, and then makes the remaining messages visible again.
 //!
 //! SQS can't list messages, so the command receives them and keeps them hidden until it is
 //! finished. SQS also does not say when a queue is read completely. The command stops after a few

@@ -98,8 +98,8 @@ impl EndNote {
     /// the noted record was deleted or replaced by a new one.
     pub(crate) fn knows_more_than(&self, record: Option<&Record>) -> bool {
         record.is_none_or(|record| match record.status {
-            // A commit removes the origin, so the two can't be compared. The completed record
-            // counts as the continuation of the noted steps, unless those had already expired.
+            // A commit removes `claim_origin`, by which the record could be told from the noted one. So
+            // it counts as the continuation of the noted steps, unless those had already expired.
             Status::Completed if self.work.is_unfinished() => self.had_ended,
             Status::Completed => generation(record) != self.generation,
             _ => generation(record) != self.generation || !self.work.is_unfinished(),

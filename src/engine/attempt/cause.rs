@@ -57,7 +57,7 @@ pub(super) struct LastRecord {
     /// Whether the record is not completed and holds results of steps.
     pub(super) has_results: bool,
     /// Whether the record is completed, and is kept for as long as SQS can keep a message.
-    pub(super) outlasts_queue: bool,
+    pub(super) outlives_message: bool,
 }
 
 impl Cause {
@@ -165,7 +165,7 @@ impl LastRecord {
         if self.is_completed {
             Progress::Completed {
                 result: self.data.clone(),
-                outlasts_queue: self.outlasts_queue,
+                outlives_message: self.outlives_message,
             }
         } else if self.has_results {
             Progress::HasSteps

@@ -325,7 +325,7 @@ impl Driver<'_> {
                 self.findings.last_record = LastRecord {
                     is_completed: record.is_completed(),
                     has_results,
-                    outlasts_queue: record.outlasts_queue(now),
+                    outlives_message: record.outlives_message(now),
                     data: record.data,
                     expiration: record.expiration,
                     lease: record.lease,

@@ -1,6 +1,6 @@
-//! The driver's part in steps: saves the results of steps while the handler runs.
+//! Saves the results of steps while the handler runs.
 //!
-//! The machine decides on each answer of the store. If an answer shows that the attempt has lost
+//! `protocol::machine` decides on each answer of the store. If an answer shows that the attempt has lost
 //! its claim, the handler is dropped. Results that remain after the handler has ended are saved
 //! too, so that the next attempt does not repeat their calls.
 
@@ -93,8 +93,8 @@ impl<'e> Driver<'e> {
     }
 
     /// Returns whether the saved results of steps stay in the record when `prepared` is committed
-    /// (S6). They stay if they fit next to the handler's result, and always if the commit leaves the
-    /// work undone.
+    /// (S6). They stay if they fit next to the handler's result, and always if the commit parks a
+    /// stream record, whose work is not done.
     pub(super) fn keeps_steps(&self, prepared: &Prepared) -> bool {
         self.steps.context.steps().is_some_and(|steps| {
             let result_bytes = || prepared.data.as_deref().map_or(0, most_stored_bytes);

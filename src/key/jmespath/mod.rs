@@ -1,7 +1,7 @@
 //! Keys that a JMESPath expression selects, with the functions that Powertools for AWS Lambda adds.
 //!
 //! The expression is parsed and checked once. Its syntax tree is then rewritten, so that a missing
-//! part of a key and an ordered string are errors (`functions.rs`), and only the needed parts of a
+//! part of a key, and `<` or `>` on strings, are errors (`functions.rs`), and only the needed parts of a
 //! body are decoded (`narrow.rs`). For each message, it is evaluated on the SQS record that
 //! `value.rs` builds.
 

@@ -123,7 +123,9 @@ fn write(value: &Variable, json: &mut String) {
         Variable::Array(elements) => {
             json.push('[');
             for (at, element) in elements.iter().enumerate() {
-                *json += if at == 0 { "" } else { "," };
+                if at > 0 {
+                    json.push(',');
+                }
                 write(element, json);
             }
             json.push(']');
@@ -135,7 +137,9 @@ fn write(value: &Variable, json: &mut String) {
             }
             json.push('{');
             for (at, (name, member)) in members.iter().enumerate() {
-                *json += if at == 0 { "" } else { "," };
+                if at > 0 {
+                    json.push(',');
+                }
                 *json += &quoted(name);
                 json.push(':');
                 write(member, json);

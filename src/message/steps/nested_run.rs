@@ -119,7 +119,7 @@ impl StepContext {
 
     /// Returns whether a `run` inside this handler has failed after it had begun a step.
     fn has_failed_run_with_step(&self) -> bool {
-        self.run_failure() > Some(RunFailure::MaybeApplied)
+        self.run_failure().is_some_and(RunFailure::forbids_commit)
     }
 
     /// Returns whether a step of this handler, or of a failed `run` inside it, has a result.
@@ -274,7 +274,7 @@ impl<'a> OpenRun<'a> {
         }
         // S12. The `run` is reached if it is done, or is not this handler's to finish, or if its
         // failure now forbids the commit by itself.
-        let is_reached = self.failure > Some(RunFailure::MaybeApplied)
+        let is_reached = self.failure.is_some_and(RunFailure::forbids_commit)
             || error.is_none_or(|error| {
                 matches!(
                     error.kind(),

@@ -24,6 +24,13 @@ pub(crate) enum RunFailure {
     Interrupted,
 }
 
+impl RunFailure {
+    /// Returns whether the handler may not commit, because the `run` may have begun a step.
+    pub(super) fn forbids_commit(self) -> bool {
+        self > Self::MaybeApplied
+    }
+}
+
 /// What is known about a `run` that has returned an error.
 #[derive(Clone, Copy)]
 pub(super) struct FailedRun {
@@ -65,7 +72,7 @@ impl FailedRun {
         if self.earlier == Some(RunFailure::ResultLost) || closure.has_lost_result {
             return Some(RunFailure::ResultLost);
         }
-        if self.has_step() || self.earlier > Some(RunFailure::MaybeApplied) {
+        if self.has_step() || self.earlier.is_some_and(RunFailure::forbids_commit) {
             return Some(self.failure_with_step());
         }
         let is_unsure = self.is_cut_short() || self.steps.has_met_results || closure.has_failed_run;

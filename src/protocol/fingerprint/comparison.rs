@@ -70,7 +70,7 @@ impl Comparison {
     }
 
     /// Adds a field from `fingerprint_except`. That replaces any other kind of comparison.
-    pub(crate) fn add_exception(&mut self, pointer: &str) -> Result<(), Error> {
+    pub(crate) fn exclude_field(&mut self, pointer: &str) -> Result<(), Error> {
         let invalid = |message| Error::new(ErrorKind::Configuration, message);
         if pointer.is_empty() {
             return Err(invalid(

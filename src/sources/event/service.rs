@@ -232,7 +232,7 @@ impl<B> EventService<B> {
     /// service refuses each event, unless it keeps no records. A pipe from a stream or a broker
     /// compares with any retention.
     pub fn fingerprint_except(mut self, pointer: &str) -> Result<Self, Error> {
-        self.processor.adapter.comparison.add_exception(pointer)?;
+        self.processor.adapter.comparison.exclude_field(pointer)?;
         Ok(self)
     }
 

@@ -45,7 +45,7 @@ pub(super) enum BoundPart {
 pub(super) struct RequestBinding {
     hashes: BTreeMap<BoundPart, HeaderValue>,
     /// The request's scope, which owns the record of each `run` in the handler (I10). It is `None` for
-    /// the anonymous scope, and for a request that its method leaves unprotected.
+    /// the anonymous scope.
     pub(super) client: Option<String>,
 }
 

@@ -242,7 +242,7 @@ impl<B> SqsService<B> {
     /// with such a retention and a key from the producer, the service refuses each batch, unless it
     /// keeps no records.
     pub fn fingerprint_except(mut self, pointer: &str) -> Result<Self, Error> {
-        self.processor.adapter.comparison.add_exception(pointer)?;
+        self.processor.adapter.comparison.exclude_field(pointer)?;
         Ok(self)
     }
 

@@ -71,8 +71,8 @@ fn parts(message: &[u8]) -> Option<Vec<Part>> {
         }
     }
     let place = |bytes: &[u8]| {
-        let start = MAGIC.len() + bytes.as_ptr().addr() - message.as_ptr().addr();
-        start..start + bytes.len()
+        let range = message.subslice_range(bytes)?;
+        Some(MAGIC.len() + range.start..MAGIC.len() + range.end)
     };
     let part = |record: &[u8]| {
         let mut key = None;
@@ -88,8 +88,8 @@ fn parts(message: &[u8]) -> Option<Vec<Part>> {
             partition_key: place(
                 key.filter(|key| key.len() <= MAX_PARTITION_KEY_BYTES)?
                     .as_bytes(),
-            ),
-            data: place(data?),
+            )?,
+            data: place(data?)?,
         })
     };
     records.into_iter().map(part).collect()

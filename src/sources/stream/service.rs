@@ -166,7 +166,7 @@ impl<B, S> StreamService<B, S> {
     ///
     /// Those of [`fingerprint_at`](Self::fingerprint_at), and the same kind for an empty pointer.
     pub fn fingerprint_except(mut self, pointer: &str) -> Result<Self, Error> {
-        self.processor.adapter.comparison.add_exception(pointer)?;
+        self.processor.adapter.comparison.exclude_field(pointer)?;
         self.check_pointer("fingerprint_except", pointer)
     }
 

@@ -82,8 +82,8 @@ impl<'f, 'a> Guard<'f, 'a> {
         (is_tie && self.failed.would_change_the_item()).then_some(Doubt::Tie)
     }
 
-    /// Returns whether the guard is false by these answers for its tests of presence and for its
-    /// comparisons, whatever its other parts say.
+    /// Evaluates the guard with these two functions, which return `None` for an unknown answer. Returns
+    /// whether it is certainly false.
     fn is_false(
         &self,
         is_present: impl Fn(&Path<'a>) -> Option<bool>,

@@ -386,7 +386,7 @@ impl Stream {
         };
         let is_given_up = match verdict {
             Verdict::Done => {
-                shard.goes_on_at(range.end);
+                shard.resume_at(range.end);
                 return true;
             }
             Verdict::Listed(positions) => {
@@ -396,7 +396,7 @@ impl Stream {
                 };
                 if done > 0 {
                     shard.comes_again(range.end);
-                    shard.goes_on_at(range.start + done);
+                    shard.resume_at(range.start + done);
                     return true;
                 }
                 shard.failed(&range, false, retries)
@@ -404,7 +404,7 @@ impl Stream {
             Verdict::Failed => shard.failed(&range, bisects, retries),
         };
         if is_given_up {
-            shard.goes_on_at(range.end);
+            shard.resume_at(range.end);
             discard(&mut self.discarded, &self.source, batch.shard, shard, range);
         }
         is_given_up
@@ -421,7 +421,7 @@ impl Stream {
         // delivering.
         let has_ended = |shard: &&mut Shard| shard.is_closed && shard.is_done();
         if let Some(shard) = self.shards.get_mut(shard).filter(|shard| !has_ended(shard)) {
-            shard.restarts(records_before);
+            shard.rewind(records_before);
         }
     }
 }

@@ -85,7 +85,7 @@ impl Shard {
         };
         let end = start + self.waiting().iter().take_while(is_old).count();
         if end > start {
-            self.goes_on_at(end);
+            self.resume_at(end);
         }
         start..end
     }
@@ -101,7 +101,7 @@ impl Shard {
     }
 
     /// Moves the checkpoint to this record.
-    pub(super) fn goes_on_at(&mut self, record: usize) {
+    pub(super) fn resume_at(&mut self, record: usize) {
         self.checkpoint = record;
         self.ends.retain(|end| *end > record);
         self.failures = 0;
@@ -142,10 +142,10 @@ impl Shard {
     }
 
     /// Forgets the batch that is under way, and goes back by up to this many records.
-    pub(super) fn restarts(&mut self, records_before: usize) {
+    pub(super) fn rewind(&mut self, records_before: usize) {
         self.under_way = None;
         self.ends.clear();
-        self.goes_on_at(self.checkpoint.saturating_sub(records_before));
+        self.resume_at(self.checkpoint.saturating_sub(records_before));
         sort(&mut self.records[self.checkpoint..]);
     }
 }
