@@ -28,8 +28,10 @@ pub use self::handler::HANDLER_FAILED;
 pub(crate) use self::handler::{HandlerFailure, Unsettled};
 pub use self::kind::ErrorKind;
 pub(crate) use self::obstacle::{Obstacle, ObstacleKind};
+#[cfg(any(feature = "event", feature = "http"))]
+pub(crate) use self::record::ENDS_COMPARISON;
 pub use self::record::OwnerKind;
-pub(crate) use self::record::{Compared, ENDS_COMPARISON, ForeignSteps, Progress, RecordError};
+pub(crate) use self::record::{Compared, ForeignSteps, Progress, RecordError};
 pub(crate) use self::steps::{OpenSteps, Refused, StepOutcome};
 pub use self::transaction::TransactionError;
 
