@@ -2,7 +2,7 @@
 # Measures this library next to its alternatives, on one store on this machine.
 #
 #   benches/run.sh            the comparison with Powertools: a few minutes on a quiet machine
-#   benches/run.sh overhead   each mode next to its hand-written loop, on two quiet cores: about eight minutes
+#   benches/run.sh overhead   each mode next to its hand-written loop, on two quiet cores: about five minutes
 #   benches/run.sh growth     the library alone, as batch, concurrency, writes, results and waiting grow
 #   benches/run.sh streams    batches of 100 records of a Kinesis stream
 #   benches/run.sh contention many messages that change one item, next to retry loops: about three minutes
