@@ -2,7 +2,6 @@
 # Installs the tools that tests/e2e/requirements/ lists into environments under target/tools, once: a
 # run that finds them there takes no time. Prints the path of the environment's `bin`.
 #
-#   localstack/tools.sh awscli      the AWS CLI
 #   localstack/tools.sh deploy      sam, cargo-lambda, cfn-lint, boto3
 #   localstack/tools.sh emulator    ministack
 #   localstack/tools.sh interop     Powertools for AWS Lambda (Python)
@@ -22,7 +21,7 @@ cd "$(dirname "$0")/.."
 name=${1:-}
 requirements="tests/e2e/requirements/$name.txt"
 if [ $# -ne 1 ] || [ -z "$name" ] || [ ! -f "$requirements" ]; then
-    fail_usage "name the tools to install: awscli, deploy, emulator, interop, lint, localstack or shellcheck"
+    fail_usage "name the tools to install: deploy, emulator, interop, lint, localstack or shellcheck"
 fi
 
 python=${PYTHON:-python3}
