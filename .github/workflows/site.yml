@@ -17,15 +17,15 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - name: Install the pinned Rust
         run: rustup toolchain install
-      - uses: actions/cache@v5
+      - uses: actions/cache@v6
         with:
           path: target/tools
           key: site-${{ runner.os }}-${{ hashFiles('.ci/site/build', '.ci/site/package-lock.json') }}
