@@ -1,5 +1,6 @@
-# Deploys the function of docs/converting.md behind a queue, with just the settings that keep messages from being lost or
-# applied twice. template.yaml has more alarms, a dashboard, a FIFO queue, and the reason for each number.
+# Deploys the function of README.md or docs/converting.md behind a queue. Set `Binary` to the name of your binary.
+# It has only the settings that keep messages from being lost or applied twice. template.yaml has more alarms, a dashboard,
+# a FIFO queue, and the reason for each number.
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
 Resources:
@@ -46,7 +47,10 @@ Resources:
       Timeout: 30
       MemorySize: 256
       LoggingConfig: { LogGroup: !Ref Logs, LogFormat: JSON }
-      Environment: { Variables: { QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES: !GetAtt Queue.Arn } } # other queues are refused
+      Environment:
+        Variables:
+          IDEMPOTENCY_TABLE: !Ref Records
+          QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES: !GetAtt Queue.Arn # other queues are refused
       Policies:
         - Version: "2012-10-17"
           Statement:

@@ -119,7 +119,7 @@ Globals:
     Architectures: [!Ref Architecture]
     Timeout: !Ref FunctionTimeout
     # Lambda allots CPU by memory, and the minimum of 128 MB gives a fourteenth of one: the TLS
-    # handshakes of a cold start would be slow. The process itself takes 13 MB (measured, without TLS).
+    # handshakes of a cold start would be slow.
     MemorySize: 256
     Tracing: Active
     Environment:

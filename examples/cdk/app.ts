@@ -67,6 +67,7 @@ const bookkeeper = new lambda.Function(stack, "Function", {
   memorySize: 256,
   logGroup: logs,
   loggingFormat: lambda.LoggingFormat.JSON,
+  environment: { IDEMPOTENCY_TABLE: records.tableName },
 });
 // The crate's own requests, and then the handler's writes.
 records.grant(bookkeeper, "dynamodb:PutItem", "dynamodb:UpdateItem", "dynamodb:DeleteItem", "dynamodb:GetItem");

@@ -63,9 +63,12 @@ resource "aws_lambda_function" "bookkeeper" {
     log_group  = aws_cloudwatch_log_group.logs.name
     log_format = "JSON"
   }
-  # The function refuses a batch from any queue that is not named here.
   environment {
-    variables = { QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES = aws_sqs_queue.queue.arn }
+    variables = {
+      IDEMPOTENCY_TABLE = aws_dynamodb_table.records.name
+      # The function refuses a batch from any queue that is not named here.
+      QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES = aws_sqs_queue.queue.arn
+    }
   }
   # Lambda refuses an event source mapping until the function's role may read the queue.
   depends_on = [aws_iam_role_policy.function]

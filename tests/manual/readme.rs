@@ -12,8 +12,7 @@ struct Payment {
 async fn pay(message: Message<Payment>) -> Result<Transaction, HandlerError> {
     let deposit = Update::of("accounts")
         .key("id", &message.body.account)
-        .add("balance :amount")
-        .value(":amount", message.body.amount);
+        .increment("balance", message.body.amount);
     Ok(Transaction::new().write(deposit)) // takes effect once
 }
 
