@@ -74,7 +74,6 @@ class Stack:
     times = Times()
     # The start of each stack's name.
     prefix = ""
-    deploy_options: tuple[str, ...] = ("--resolve-s3",)
 
     def __init__(self, endpoint: str | None, folder: Path):
         self.endpoint = endpoint
@@ -107,6 +106,15 @@ class Stack:
     @property
     def is_ministack(self) -> bool:
         return not self.is_aws and not self.is_localstack
+
+    @functools.cached_property
+    def deploy_options(self) -> tuple[str, ...]:
+        if not self.is_ministack:
+            return ("--resolve-s3",)
+        # The bucket that sam creates denies requests without TLS, and ministack enforces that policy.
+        bucket = "sam-packages"
+        self.client("s3").create_bucket(Bucket=bucket)
+        return ("--no-resolve-s3", "--s3-bucket", bucket)
 
     def wait_for_propagation(self) -> None:
         time.sleep(self.times.propagation)
