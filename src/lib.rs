@@ -1,9 +1,12 @@
-//! Makes each SQS message take effect once, however often it reaches your AWS Lambda function.
+//! Makes each SQS message take effect once, no matter how often it reaches your AWS Lambda
+//! function.
 //!
-//! SQS delivers each message at least once, so sooner or later your function gets a payment twice.
-//! With this crate, your handler returns its DynamoDB writes instead of sending them. The crate
-//! commits them in one transaction with a record that says "this message is done". A crash
-//! therefore leaves both or neither, and a second delivery finds the record and changes nothing.
+//! SQS provides at-least-once delivery, so sooner or later your function gets a payment twice. This
+//! crate adds exactly-once effects. Your handler returns its DynamoDB writes instead of sending
+//! them, and the crate commits them in one `TransactWriteItems` request with a record that marks
+//! the message as completed. A crash therefore leaves both or neither, and a second delivery finds
+//! the record and changes nothing. Failed messages are reported in the partial batch response, so
+//! that SQS redelivers them.
 //!
 //! ```no_run
 //! use aws_config::BehaviorVersion;
@@ -33,35 +36,36 @@
 //! The function needs two things on AWS:
 //!
 //! - A DynamoDB table for the records, whose name is in the environment variable
-//!   `IDEMPOTENCY_TABLE`. Its partition key is the string `id`, and its time to live is on the
-//!   attribute `expiration`.
-//! - The setting `ReportBatchItemFailures` in the event source mapping, so that Lambda keeps the
-//!   messages that fail. Turn it on, and then put the queue's ARN into the environment variable
-//!   `QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES`. Until then, the function refuses every batch.
+//!   `IDEMPOTENCY_TABLE`. Its partition key is the string `id`, and its TTL is on the attribute
+//!   `expiration`.
+//! - The setting `ReportBatchItemFailures` in the event source mapping, so that Lambda does not
+//!   delete the messages that fail. Turn it on, and then add the queue's ARN to the environment
+//!   variable `QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES`. Until then, the function rejects every
+//!   batch.
 //!
 //! Your handler can still run more than once for a message. Only the writes that it returns take
-//! effect once, so put each call that changes something in another service into a
+//! effect once, so put each call that changes something in another service in a
 //! [step](Message::step), unless the call only updates a mirror: see
 //! `docs/contention.md#keep-a-copy-up-to-date`.
 //!
 //! # Where to look
 //!
-//! These pages are the reference. The manual, with a tutorial, is in the folder `docs/` of the
+//! These pages are the reference. The manual, with a tutorial, is in the `docs/` directory of the
 //! repository and of the package. Start with `docs/how-it-works.md`.
 //!
 //! | You want to | Look up | Page of the manual |
 //! | --- | --- | --- |
 //! | write a handler | [`Handler`], [`Message`], [`Transaction`], [`Update`] | `docs/handlers.md` |
-//! | say which messages are the same | [`Key`], [`Envelope`], [`Retention`] | `docs/keys.md` |
+//! | choose an idempotency key | [`Key`], [`Envelope`], [`Retention`] | `docs/keys.md` |
 //! | call another service | [`Message::step`] | `docs/steps.md` |
 //! | change one item from many messages, with optimistic locking | [`Snapshot`], [`Update::increment`] | `docs/contention.md` |
 //! | send messages with your writes | [`Transaction::send`], [`Outbox`], [`OutgoingMessage`] | `docs/outbox.md` |
-//! | decide when a failed message comes back | [`HandlerError`], [`SqsRetries`] | `docs/errors.md` |
-//! | answer HTTP requests and webhooks | [`Idempotency::http`], [`http`] | `docs/http.md` |
+//! | control when a failed message is retried | [`HandlerError`], [`SqsRetries`] | `docs/errors.md` |
+//! | handle HTTP requests and webhooks | [`Idempotency::http`], [`http`] | `docs/http.md` |
 //! | read Kinesis, a DynamoDB stream or Kafka | [`stream`] | `docs/streams.md` |
-//! | take events without a queue | [`Idempotency::event`] | `docs/events.md` |
+//! | handle events without a queue | [`Idempotency::event`] | `docs/events.md` |
 //! | do any other work once | [`Idempotency::run`] | `docs/run.md` |
-//! | see how messages end | [`Outcome`], [`Reason`], [`Observer`] | `docs/outcomes.md` |
+//! | observe the outcome of each message | [`Outcome`], [`Reason`], [`Observer`] | `docs/outcomes.md` |
 //! | send fewer requests to DynamoDB | [`Claim`], [`SqsService::group`] | `docs/cost.md#lower-the-cost` |
 //! | store only the newest version, without records | [`Claim::ByVersion`] | `docs/by-version.md` |
 //! | follow a trace through the queues | [`TracePropagator`] | `docs/logs.md#follow-a-trace-through-the-queues` |
@@ -75,11 +79,11 @@
 //! | Feature | What it adds |
 //! | --- | --- |
 //! | `sqs` (default) | [`Idempotency::sqs`]. If you only use [`Idempotency::run`], turn it off to build no Lambda crates. |
-//! | `sqs-visibility` | [`SqsRetries`], which sets when a failed message comes back. |
-//! | `outbox` | [`Transaction::send`] and [`Outbox`], for SQS messages that leave only if your writes are committed. |
+//! | `sqs-visibility` | [`SqsRetries`], which sets when SQS redelivers a failed message. |
+//! | `outbox` | [`Transaction::send`] and [`Outbox`], for SQS messages that are sent only if your writes are committed. |
 //! | `worker` | [`Worker`], which polls a queue itself, in a container or on your own machine. |
-//! | `emf` | [`EmbeddedMetrics`], which writes CloudWatch metrics into the log. |
-//! | `event` | [`Idempotency::event`], for events of SNS, EventBridge and S3. |
+//! | `emf` | [`EmbeddedMetrics`], which writes CloudWatch metrics to the log. |
+//! | `event` | [`Idempotency::event`], for events from SNS, EventBridge and S3. |
 //! | `http` | [`Idempotency::http`], for requests with an `Idempotency-Key` header. |
 //! | `kinesis`, `dynamodb-streams`, `kafka` | The services in [`stream`]. |
 //! | `jmespath` | [`Key::jmespath`], which finds the key with a JMESPath expression. |
@@ -87,8 +91,8 @@
 //!
 //! # Dependencies
 //!
-//! The public API has types of `aws-sdk-dynamodb`, `aws-types`, `aws_lambda_events`,
-//! `lambda_runtime`, `serde` and `serde_json`, each in version 1, and of `tower-service` 0.3 and
+//! The public API uses types from `aws-sdk-dynamodb`, `aws-types`, `aws_lambda_events`,
+//! `lambda_runtime`, `serde` and `serde_json`, each in version 1, and from `tower-service` 0.3 and
 //! `tracing` 0.1. The features `sqs-visibility`, `outbox` and `worker` add `aws-sdk-sqs` 1. The
 //! feature `http` adds `http` 1, `http-body` 1, `http-body-util` 0.1 and `bytes` 1.
 //!

@@ -1,8 +1,8 @@
 //! Stores a decimal type, such as `Decimal` or `BigDecimal`, as a DynamoDB number.
 //!
-//! Those types serialize as strings, and DynamoDB compares strings letter by letter. So after you
-//! have stored a balance of `"9.00"`, the condition `balance >= :amount` holds for `"10.00"`. Mark
-//! such a field with this module, and wrap such a value in [`Number`]:
+//! Those types serialize as strings, and DynamoDB compares strings character by character. So after
+//! you have stored a balance of `"9.00"`, the condition `balance >= :amount` holds for `"10.00"`.
+//! Mark such a field with this module, and wrap such a value in [`Number`]:
 //!
 //! ```
 //! use bigdecimal::BigDecimal;
@@ -26,11 +26,11 @@
 //! # Ok::<_, Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Any type works whose `Display` writes a number and whose `FromStr` reads one. The field is a
-//! number in JSON, too, and can be read from a JSON number or from a string. No digit is lost in a
-//! transaction, a message, the result of a step, or an item of a DynamoDB stream.
+//! This works for any type whose `Display` writes a number and whose `FromStr` parses one. The
+//! field is a number in JSON, too, and can be read from a JSON number or from a string. No digit is
+//! lost in a transaction, a message, the result of a step, or an item of a DynamoDB stream.
 //!
-//! **Pass your struct itself to `put`, and not through `json!`.** That macro makes a
+//! **Pass your struct itself to `put`, and not through `json!`.** That macro creates a
 //! `serde_json::Value`, which rounds a long number without an error.
 //!
 //! # Edge cases
@@ -51,7 +51,8 @@ use serde_json::value::RawValue;
 
 use crate::json::{self, NUMBER, RAW_VALUE, own_errors};
 
-/// Makes a decimal type, such as `Decimal` or `BigDecimal`, a DynamoDB number instead of a string.
+/// Stores a decimal type, such as `Decimal` or `BigDecimal`, as a DynamoDB number instead of a
+/// string.
 ///
 /// Use it for the values of an [`Update`](crate::Update), and inside an `Option` or a `Vec`. The
 /// module [`number`](crate::number) does the same for a plain field, and explains why it matters.
@@ -86,7 +87,7 @@ impl<'de, T: FromStr> Deserialize<'de> for Number<T> {
 ///
 /// # Errors
 ///
-/// If the value's `Display` writes something else than a number, such as `$9.00` or `NaN`.
+/// If the value's `Display` writes something other than a number, such as `$9.00` or `NaN`.
 pub fn serialize<S: Serializer>(value: &impl Display, serializer: S) -> Result<S::Ok, S::Error> {
     let is_number =
         |json: &str| json.starts_with(|first: char| first == '-' || first.is_ascii_digit());
@@ -103,7 +104,7 @@ pub fn serialize<S: Serializer>(value: &impl Display, serializer: S) -> Result<S
 ///
 /// # Errors
 ///
-/// If the value is neither, or if the type's `FromStr` refuses it.
+/// If the value is neither, or if the type's `FromStr` rejects it.
 pub fn deserialize<'de, T: FromStr, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
     // For a newtype of this name, `serde_json` passes the number's text instead of an `f64`.
     let text = deserializer.deserialize_newtype_struct(RAW_VALUE, Digits)?;

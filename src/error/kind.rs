@@ -2,10 +2,11 @@
 
 use std::fmt;
 
-/// The kind of an [`Error`](crate::Error), which tells you whether your writes were applied and what to do.
+/// The kind of an [`Error`](crate::Error), which tells you whether your writes were applied and
+/// what to do.
 ///
-/// After every kind but two, **this attempt has applied none of your writes**, and the message
-/// comes back. The exceptions are [`Unknown`](Self::Unknown) and
+/// With all but two kinds, **this attempt has applied none of your writes**, and the message is
+/// retried. The exceptions are [`Unknown`](Self::Unknown) and
 /// [`UnreadableResult`](Self::UnreadableResult). Calls that your handler has made to other services
 /// are never undone. The manual has more in `docs/outcomes.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -14,15 +15,15 @@ pub enum ErrorKind {
     /// A setting is invalid, and nothing has run. Correct the setting that the error names.
     Configuration,
     /// The function was invoked with an event that this service does not understand, or an
-    /// unfinished message has no id by which it could be reported to Lambda. The whole event comes
-    /// back, and its completed messages are then duplicates. Check what invokes the function.
+    /// unfinished message has no id by which it could be reported to Lambda. The whole event is
+    /// retried, and its completed messages are then duplicates. Check what invokes the function.
     Event,
-    /// Some stream records are not done, so the whole batch comes back. Its completed stream
+    /// Some stream records are not done, so the whole batch is retried. Its completed stream
     /// records are then duplicates. The log has the reason for each stream record. The relay of an
     /// outbox returns this kind if messages have waited too long to be sent.
     Undone,
     /// The message has no idempotency key: it is absent, `null`, empty or blank. The handler did
-    /// not run. Fix the producer, choose another [`Key`](crate::Key), or see
+    /// not run. Fix the producer, choose a different [`Key`](crate::Key), or see
     /// [`MissingKey`](crate::MissingKey).
     MissingKey,
     /// The value that was selected as the key can't be used as a key, or the body lacks a value
@@ -32,52 +33,51 @@ pub enum ErrorKind {
     /// The record, its envelope or its body can't be decoded. The handler did not run. Fix the
     /// producer, or the type that the handler takes.
     Decode,
-    /// The handler returned an error; it is the [`source`](std::error::Error::source). Another
-    /// attempt may succeed.
+    /// The handler returned an error; it is the [`source`](std::error::Error::source). A retry may
+    /// succeed.
     Handler,
-    /// The handler returned an error that it marked
-    /// [permanent](crate::HandlerError::permanent). Another attempt fails in the same way: a person
-    /// has to look at it.
+    /// The handler returned an error that it marked [permanent](crate::HandlerError::permanent). A
+    /// retry fails in the same way, so someone needs to investigate.
     PermanentHandler,
-    /// The handler, or another function of yours, panicked. Fix the function.
+    /// The handler, or another one of your functions, panicked. Fix the function.
     Panic,
     /// Nothing was committed because of a [step](crate::Message::step). Either the step's result
     /// could not be saved, and the next attempt repeats the call with the same downstream key, or
-    /// the handler broke a rule of steps or ignored the error of a step that the crate had refused.
-    /// The error's text says which. A `run` also returns this kind if it may not begin inside the
-    /// handler or the `run` around it.
+    /// the handler broke a rule of steps or ignored the error of a step that the crate had
+    /// rejected. The error message says which. `run` also returns this kind if it is not allowed to
+    /// start inside the enclosing handler or `run` call.
     Step,
-    /// The time was up before the work was done. What to change depends on how much time the
-    /// handler had: see `docs/outcomes.md#deadline`.
+    /// Time ran out before the work was done. What to change depends on how much time the handler
+    /// had: see `docs/outcomes.md#deadline`.
     Deadline,
     /// Another attempt is working on this key. Try again later with the same key. By then, the
     /// other attempt has either completed the work or released the key.
     InProgress,
-    /// The key was already used with another payload. If both payloads describe the same business
-    /// operation, compare fewer fields. Otherwise, fix the producer that reuses keys.
+    /// The key was already used with a different payload. If both payloads describe the same
+    /// business operation, compare fewer fields. Otherwise, fix the producer that reuses keys.
     PayloadMismatch,
-    /// The key's record belongs to someone else: to another HTTP client, for a `run` inside an HTTP
-    /// handler, or to another consumer, for a Powertools key. See `docs/outcomes.md#other_owner`.
+    /// The key's record belongs to someone else: to another HTTP client, for a `run` call inside an
+    /// HTTP handler, or to another consumer, for a Powertools key. See
+    /// `docs/outcomes.md#other_owner`.
     OtherOwner,
     /// This attempt lost its claim, because another attempt took the key over or because the record
     /// was deleted. After a takeover, the other attempt does the work.
     LeaseLost,
-    /// A condition of a write failed and there was no
-    /// [alternative](crate::Transaction::or_else), or the work has [lost a
-    /// race](crate::Write::rerun_if_condition_fails), or a version guard was false without proof that
-    /// the work is outdated. Check the item that the error names.
+    /// A condition of a write failed and there was no [alternative](crate::Transaction::or_else),
+    /// or an [optimistic lock](crate::Write::rerun_if_condition_fails) failed, or a version guard
+    /// was false without proof that the work is outdated. Check the item that the error names.
     Condition,
     /// The transaction is invalid, for example because an item is too large. Fix the write that the
-    /// error names. A transaction that sends messages also fails with this kind if its outbox has no
-    /// relay.
+    /// error names. A transaction that sends messages also fails with this kind if its outbox has
+    /// no relay.
     Commit,
     /// DynamoDB rejected a request, can't be reached, or holds a record that the crate can't read.
     /// Check the permissions, the table and the network. If a single item is the cause, the error
     /// names the write to that item.
     Store,
-    /// **The writes may have been applied.** The crate sent the commit, but could not learn whether
-    /// it succeeded. Try again with the same key, and the record will tell. For a message without a
-    /// key, there is no record and no way to find out.
+    /// **The writes may have been applied.** The crate sent the commit, but could not determine
+    /// whether it succeeded. Retry with the same key, and the record will show whether it did. For
+    /// a message without a key, there is no record and no way to find out.
     Unknown,
     /// **The work is done.** An earlier call completed it, but the result that it stored can't be
     /// deserialized into the type that this call returns. Keep your result type compatible with old

@@ -203,7 +203,7 @@ impl Error {
         }
     }
 
-    /// Returns whether another attempt holds the key: call again later with the same key.
+    /// Returns whether another attempt holds the key. If so, call again later with the same key.
     pub fn is_in_progress(&self) -> bool {
         self.kind() == ErrorKind::InProgress
     }
@@ -211,8 +211,8 @@ impl Error {
     /// Returns when the lease of the attempt that holds the key ends, if that is known. The key is
     /// free by that time, or earlier if the attempt fails sooner.
     ///
-    /// If a handler returns the error of an inner [`run`](crate::Idempotency::run), this is the end
-    /// of the lease that blocked the inner `run`.
+    /// If a handler returns the error of a nested [`run`](crate::Idempotency::run) call, this is
+    /// the end of the lease that blocked that call.
     pub fn held_until(&self) -> Option<SystemTime> {
         match self.cause() {
             Cause::Record(RecordError::Held { until }) => *until,
@@ -222,19 +222,19 @@ impl Error {
 
     /// Returns the delay that the handler asked for with
     /// [`HandlerError::retry_after`](crate::HandlerError::retry_after). If the handler returned the
-    /// error of an inner `run`, this is the delay that the closure of that `run` asked for.
+    /// error of a nested `run` call, this is the delay that the closure of that call asked for.
     #[cfg(feature = "sqs-visibility")]
     pub fn retry_after(&self) -> Option<Duration> {
         self.0.retry_after.or_else(|| self.nested()?.retry_after())
     }
 
-    /// Returns whether the key was used before with another payload.
+    /// Returns whether the key was used before with a different payload.
     pub fn is_payload_mismatch(&self) -> bool {
         self.kind() == ErrorKind::PayloadMismatch
     }
 
-    /// Returns whether the writes may or may not have been applied: call again with the same key to
-    /// find out.
+    /// Returns whether the writes may or may not have been applied. If so, call again with the same
+    /// key to find out.
     pub fn is_unknown(&self) -> bool {
         self.kind() == ErrorKind::Unknown
     }
@@ -247,7 +247,7 @@ impl Error {
 }
 
 impl fmt::Display for Error {
-    /// Writes what went wrong and every cause beneath it in one line.
+    /// Writes what went wrong and every underlying cause on one line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = self.cause().to_string();
         let is_quoted = |note: &str| {
@@ -277,7 +277,7 @@ impl fmt::Display for Cause {
 }
 
 impl fmt::Debug for Error {
-    /// Writes the same as `Display`: `main` prints it when it returns an error.
+    /// Writes the same as `Display`, because `main` prints this form when it returns an error.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }

@@ -37,8 +37,8 @@ impl Idempotency {
     }
 }
 
-/// A builder of [`Idempotency`]. Only the consumer's name is required. The manual lists all options
-/// and their defaults in `docs/options.md`.
+/// A builder for [`Idempotency`]. Only the consumer's name is required. The manual lists all
+/// options and their defaults in `docs/options.md`.
 ///
 /// ```
 /// use lambda_idempotency::{Error, Idempotency, IdempotencyBuilder, Retention};
@@ -103,14 +103,13 @@ impl IdempotencyBuilder {
         }
     }
 
-    /// Names a kind of work, and keeps its keys apart from those of other work in the same table.
-    /// The name is part of the record's id, except with a Powertools key. Functions that do the
-    /// same work share one name, and a program that does different work for the same key needs a
-    /// name for each kind.
+    /// Names a kind of work, and keeps its keys separate from those of other work in the same
+    /// table. The name is part of the record's id, except with a Powertools key. Functions that do
+    /// the same work share one name, and a program that does different work for the same key needs
+    /// a name for each kind.
     ///
     /// Choose it once and keep it, even if you rename or rewrite the function. Under a new name the
-    /// crate finds none of the old records, so a message that is delivered again takes effect
-    /// again.
+    /// crate finds none of the old records, so a redelivered message takes effect again.
     ///
     /// ```
     /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
@@ -118,9 +117,9 @@ impl IdempotencyBuilder {
     /// # }
     /// ```
     ///
-    /// If two stacks share an account at a provider, give them different consumer names, or different
-    /// prefixes if they use a Powertools key. Otherwise the provider takes a call of one stack for a
-    /// repeat of the other's: see `docs/steps.md#the-downstream-key`.
+    /// If two stacks share an account at a provider, give them different consumer names, or
+    /// different prefixes if they use a Powertools key. Otherwise the provider treats one stack's
+    /// call as a repeat of the other's: see `docs/steps.md#the-downstream-key`.
     pub fn consumer(mut self, name: impl Into<String>) -> Self {
         self.consumer = Some(name.into());
         self
@@ -159,20 +158,20 @@ impl IdempotencyBuilder {
     ///
     /// Five rules keep a handler from charging twice, or from losing track of a charge:
     ///
-    /// 1. The name of a step is written into the message's record before its call.
-    /// 2. After a step's error, no other step begins and nothing is committed, unless you run the
-    ///    same step again and it succeeds. Steps that have already begun still make their calls.
-    /// 3. A later attempt begins no new call before it has reached the steps that the record names.
-    /// 4. An attempt commits only if it has the result of each step that the record names.
-    /// 5. A step without a result calls again only [within 23 hours](crate::Step::repeat_within) of
-    ///    its first call.
+    /// 1. The name of a step is written to the message's record before its call.
+    /// 2. After a step's error, no other step starts and nothing is committed, unless you run the
+    ///    same step again and it succeeds. Steps that have already started still make their calls.
+    /// 3. A later attempt starts no new call until it has reached the steps that the record lists.
+    /// 4. An attempt commits only if it has the result of each step that the record lists.
+    /// 5. A step without a result repeats its call only [within 23
+    ///    hours](crate::Step::repeat_within) of its first call.
     ///
-    /// So every attempt has to run the same steps in the same order. If a decision depends on the
+    /// So every attempt must run the same steps in the same order. If a decision depends on the
     /// clock, on a cache or on a fresh read, make that decision in an earlier step of its own.
     ///
     /// Each step costs two writes, and a message without steps costs nothing extra. Steps need
-    /// [`Claim::First`], the default. A service that reads SQS, also through a pipe, then needs a key:
-    /// see `docs/steps.md#choose-a-key`.
+    /// [`Claim::First`], the default. A service that reads SQS, directly or through a pipe, then
+    /// needs a key: see `docs/steps.md#choose-a-key`.
     pub fn strict_steps(mut self) -> Self {
         self.steps = true;
         self
@@ -196,9 +195,9 @@ impl IdempotencyBuilder {
         self
     }
 
-    /// Sets how long records are kept, and so for how long a duplicate is recognized. The default
-    /// is 60 days, except that a Powertools key has no default. [`Retention`] explains how to
-    /// choose it.
+    /// Sets how long records are kept, and therefore how long a duplicate is recognized. The
+    /// default is 60 days, except that a Powertools key has no default. [`Retention`] explains how
+    /// to choose it.
     ///
     /// ```
     /// # use lambda_idempotency::Retention;
@@ -216,11 +215,15 @@ impl IdempotencyBuilder {
         self
     }
 
-    /// Sets the shortest time for which a crashed attempt keeps its key claimed. The default is
-    /// zero, so the lease ends when the invocation times out.
+    /// Sets the minimum time for which a crashed attempt keeps its key locked. The default is zero,
+    /// so the lease ends when the invocation times out.
     ///
-    /// A longer lease has a price. A message that is delivered again during the lease goes back to
-    /// the queue as `in_progress`, and that delivery counts toward `maxReceiveCount`.
+    /// **A handler that fails or runs out of time still releases its claim immediately,** no matter
+    /// what you set here. If it has started work that continues in another service, that work still
+    /// needs a [downstream key](crate::Message::downstream_key).
+    ///
+    /// A longer lease has a cost. A message that is redelivered during the lease goes back to the
+    /// queue as `in_progress`, and that delivery counts toward `maxReceiveCount`.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -228,12 +231,6 @@ impl IdempotencyBuilder {
     /// let builder = builder.min_lease(Duration::from_mins(1));
     /// # }
     /// ```
-    ///
-    /// # Edge cases
-    ///
-    /// **A handler that fails or runs out of time releases its claim at once,** whatever you set
-    /// here. If it has started work that continues in another service, that work still needs a
-    /// [downstream key](crate::Message::downstream_key).
     pub fn min_lease(mut self, duration: Duration) -> Self {
         self.min_lease = duration;
         self
@@ -257,13 +254,13 @@ impl IdempotencyBuilder {
         self
     }
 
-    /// Sets for how long the crate retries a claim or a release while DynamoDB throttles, reports
-    /// conflicts or does not answer. The default is 20 seconds, and retries always end at the
+    /// Sets how long the crate retries a claim or a release while DynamoDB throttles, reports
+    /// conflicts or does not respond. The default is 20 seconds, and retries always end at the
     /// deadline.
     ///
     /// Without this limit, an outage would keep each message waiting until the function's timeout.
     /// The limit applies to each message, so a throttled batch that is larger than the service's
-    /// `concurrency` can take it several times.
+    /// `concurrency` can take several times as long.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -277,8 +274,8 @@ impl IdempotencyBuilder {
     /// commit and the read that finds out whether the commit was applied. That read gets at least 1
     /// second. With [`Claim::ByVersion`], the limit covers the commit.
     ///
-    /// The limit also ends the [reruns](crate::Write::rerun_if_condition_fails) of a message. It
-    /// then counts from the second race that the message has lost.
+    /// The limit also ends the [reruns](crate::Write::rerun_if_condition_fails) of a message. For
+    /// those, it counts from the message's second write conflict.
     pub fn max_retry_time(mut self, duration: Duration) -> Self {
         self.max_retry_time = duration;
         self
@@ -294,12 +291,12 @@ impl IdempotencyBuilder {
         self
     }
 
-    /// Tells the crate which attributes form the primary key of one of your tables. A put holds a
-    /// whole item, so the crate can't see by itself which item the put replaces.
+    /// Tells the crate which attributes form the primary key of one of your tables. A put contains
+    /// a whole item, so the crate can't otherwise tell which item the put replaces.
     ///
     /// With this information, the crate detects two writes to the same item before it sends the
-    /// transaction. It can also let a batch's puts of one item wait for each other, and
-    /// [combine](crate::SqsService::group) puts of several messages. You don't need it for a
+    /// transaction. It can also make a batch's puts of the same item wait for each other, and
+    /// [combine](crate::SqsService::group) puts from several messages. You don't need it for a
     /// `Snapshot`, or for a table that the transaction also updates, deletes from or checks.
     ///
     /// ```
@@ -328,7 +325,7 @@ impl IdempotencyBuilder {
         self.key_attributes(table, ["id"])
     }
 
-    /// Sets another clock, for tests.
+    /// Replaces the clock, for tests.
     pub fn clock(mut self, clock: impl Clock) -> Self {
         self.clock = Arc::new(clock);
         self
@@ -342,7 +339,8 @@ impl IdempotencyBuilder {
     }
 
     /// Connects the spans of messages to your tracing system, so that a trace continues through the
-    /// queues. The manual has an example for OpenTelemetry in `docs/logs.md#follow-a-trace-through-the-queues`.
+    /// queues. The manual has an example for OpenTelemetry in
+    /// `docs/logs.md#follow-a-trace-through-the-queues`.
     pub fn trace_propagator(mut self, propagator: impl TracePropagator) -> Self {
         self.trace_propagator = Some(Arc::new(propagator));
         self
@@ -352,7 +350,7 @@ impl IdempotencyBuilder {
     /// show only the SHA-256 of such a key, because it may be personal data. Message ids, SNS ids
     /// and EventBridge ids are always shown.
     ///
-    /// The setting also applies to the names of steps in errors and logs. The place of a step in
+    /// The setting also applies to the names of steps in errors and logs. The location of a step in
     /// your code is always shown.
     pub fn log_keys(mut self, log_keys: bool) -> Self {
         self.log_keys = log_keys;
@@ -362,12 +360,12 @@ impl IdempotencyBuilder {
     /// Sets whether the crate ends the process if all of Tokio's blocking threads stay stuck. The
     /// default is `true`.
     ///
-    /// Suppose that calls in `spawn_blocking` never return. Once they hold all threads, no host
-    /// name resolves, and every later message fails. The crate then ends the process, so that
-    /// Lambda starts a new one. It never does that outside of Lambda. Pass `false` if your process
-    /// has to stay alive: the errors still name the blocked threads, and ending it is up to you.
+    /// If calls in `spawn_blocking` never return and occupy all threads, DNS lookups stop working,
+    /// and every later message fails. The crate then ends the process, so that Lambda starts a new
+    /// one. It never does that outside of Lambda. Pass `false` if your process must stay alive: the
+    /// errors still name the blocked threads, and ending it is up to you.
     ///
-    /// The setting concerns the whole process. Once any `Idempotency` is built with `false`, no
+    /// The setting applies to the whole process. Once any `Idempotency` is built with `false`, no
     /// other one ends the process either.
     pub fn exit_if_threads_are_blocked(mut self, exits: bool) -> Self {
         self.exits_if_threads_are_blocked = exits;
@@ -377,7 +375,8 @@ impl IdempotencyBuilder {
     /// Checks the settings and builds the [`Idempotency`].
     ///
     /// This method also reads the environment variable `IDEMPOTENCY_DISABLED`, which turns
-    /// protection off for local work: see `docs/getting-started.md#run-the-same-event-again`.
+    /// protection off for local development: see
+    /// `docs/getting-started.md#run-the-same-event-again`.
     ///
     /// # Errors
     ///

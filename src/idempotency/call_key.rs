@@ -29,21 +29,21 @@ impl CallKey {
     /// The message and the call to `run` share one record, so only the first of them takes effect.
     /// The second is a duplicate, even if its payload is different.
     ///
-    /// If the message is unfinished and has saved results of steps, pass `&()` as the payload to
-    /// continue with those results. If the key itself is parked, use the parked item's `redrive_key`
-    /// instead.
+    /// If the message is unfinished and has saved step results, pass `&()` as the payload to
+    /// continue with those results. If the key itself is parked, use the parked item's
+    /// `redrive_key` instead.
     pub fn of_message(key: impl Into<String>) -> Self {
         Self::of_all_clients(Self::new(RecordKey::Own(key.into()), Namespace::Messages))
     }
 
-    /// Marks the key of a `run` as shared by all clients of an HTTP service. Use it for work that has
-    /// to happen once, whoever asks for it, and whose result every client may see.
+    /// Marks the key of a `run` call as shared by all clients of an HTTP service. Use it for work
+    /// that must happen once, no matter who requests it, and whose result every client may see.
     ///
     /// ```
     /// let key = lambda_idempotency::CallKey::of_all_clients("close-day#2026-03-01");
     /// ```
     ///
-    /// Without this mark, a `run` inside an HTTP handler belongs to the client that has sent the
+    /// Without this mark, a `run` call inside an HTTP handler belongs to the client that sent the
     /// request, and fails as [`OtherOwner`](crate::ErrorKind::OtherOwner) for any other client. The
     /// marked key names the same record as the plain key, so you can add the mark at any time.
     pub fn of_all_clients(key: impl Into<Self>) -> Self {
@@ -89,7 +89,7 @@ impl From<&String> for CallKey {
 }
 
 impl fmt::Debug for CallKey {
-    /// Leaves the key out, because it is the user's data.
+    /// Omits the key, because it is the user's data.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CallKey").finish_non_exhaustive()
     }
@@ -113,16 +113,16 @@ mod powertools {
         /// argument if it has none.
         ///
         /// This key has no default retention. Set a
-        /// [retention](crate::IdempotencyBuilder::retention), or the `run` or the HTTP request fails:
-        /// see `docs/powertools.md#choose-the-retention`.
+        /// [retention](crate::IdempotencyBuilder::retention), or the `run` call or the HTTP request
+        /// fails: see `docs/powertools.md#choose-the-retention`.
         ///
         /// # Errors
         ///
         /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if Powertools can't have
         /// used this prefix; [`ErrorKind::MissingKey`](crate::ErrorKind::MissingKey) if the value
-        /// is `null`, blank, or a text for a missing id such as `None`;
-        /// [`ErrorKind::InvalidKey`](crate::ErrorKind::InvalidKey) if it is not JSON, or is an object
-        /// or a list that holds nothing but such values.
+        /// is `null`, blank, or a placeholder for a missing id such as `None`;
+        /// [`ErrorKind::InvalidKey`](crate::ErrorKind::InvalidKey) if it is not JSON, or is an
+        /// object or a list that contains only such values.
         ///
         /// ```
         /// use lambda_idempotency::CallKey;
@@ -151,7 +151,7 @@ mod powertools {
         ///
         /// # Errors
         ///
-        /// As [`powertools_python`](Self::powertools_python).
+        /// The same as for [`powertools_python`](Self::powertools_python).
         pub fn powertools_typescript(
             prefix: impl Into<String>,
             value: &(impl Serialize + ?Sized),

@@ -13,7 +13,8 @@ use crate::sending::outbox::Outbox;
 use crate::store::DynamoDbStore;
 
 impl IdempotencyBuilder {
-    /// Creates a builder with the table and the retention that the function's environment names.
+    /// Creates a builder with the table and the retention from the function's environment
+    /// variables.
     ///
     /// | variable | meaning |
     /// | --- | --- |
@@ -30,12 +31,12 @@ impl IdempotencyBuilder {
     /// # Ok(()) }
     /// ```
     ///
-    /// **This method makes a new DynamoDB client, which sends all writes that your handler
+    /// **This method creates a new DynamoDB client, which sends all writes that your handler
     /// returns.** That client lacks the interceptors of your own client, so an attribute that one
     /// of them encrypts would be stored as plain text. If you have interceptors, pass your client
     /// to [`DynamoDbStore::new`], pass that store to [`Idempotency::builder`], and set the
-    /// [retention](Self::retention) in code. Do the same if your table has other key or attribute
-    /// names than the default.
+    /// [retention](Self::retention) in code. Do the same if your table has key or attribute names
+    /// that differ from the defaults.
     ///
     /// # Errors
     ///
@@ -53,7 +54,7 @@ impl IdempotencyBuilder {
     }
 
     /// Creates a builder for a function that has no idempotency table, because it uses
-    /// [`Claim::ByVersion`]. The builder has that mode already.
+    /// [`Claim::ByVersion`]. That mode is already set on the builder.
     ///
     /// ```no_run
     /// use lambda_idempotency::IdempotencyBuilder;

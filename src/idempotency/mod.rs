@@ -81,7 +81,7 @@ impl Idempotency {
     /// table can be read.
     ///
     /// Call it before `lambda_runtime::run`. The DNS lookup and the TLS handshake then happen
-    /// during initialization, for which Lambda provides more processor time.
+    /// during initialization, for which Lambda provides more CPU.
     ///
     /// ```no_run
     /// # async fn start(idempotency: lambda_idempotency::Idempotency) {

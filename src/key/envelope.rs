@@ -21,8 +21,8 @@ use crate::protocol::fingerprint::Wrapper;
 /// # Ok(()) }
 /// ```
 ///
-/// A key from the body does not cover the removed envelope. Of two events with the same key and
-/// another `detail-type`, the second fails as `payload_mismatch`. The manual has more in
+/// A key from the body does not cover the removed envelope. Of two events with the same key and a
+/// different `detail-type`, the second fails as `payload_mismatch`. The manual has more in
 /// `docs/keys.md`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -39,7 +39,7 @@ pub enum Envelope {
     Sns,
     /// The body is an EventBridge event, and your handler gets its `detail`.
     ///
-    /// EventBridge Scheduler sends an object in `detail` as a string of JSON. The crate reads that
+    /// EventBridge Scheduler sends an object in `detail` as a JSON string. The crate parses that
     /// string as the object.
     EventBridge,
     /// The body may be an SNS notification, an EventBridge event, an event inside a notification,

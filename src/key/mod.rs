@@ -22,13 +22,12 @@ use crate::json::Pointer;
 use crate::message::Delivery;
 use crate::protocol::record_id::{RecordKey, refuse_none, whole_key};
 
-/// Says where the crate finds a message's idempotency key: the value that shows that two messages
-/// are the same.
+/// Specifies where the crate finds a message's idempotency key: the value that identifies two
+/// messages as the same.
 ///
-/// Choose a value that names one business operation, such as a payment's id. The default, the
-/// [message id](Key::message_id), detects only that SQS delivers one message again. It does not
-/// detect that a producer sends the message twice, or that SQS redrives it. The manual has more in
-/// `docs/keys.md`.
+/// Choose a value that identifies one business operation, such as a payment's id. The default, the
+/// [message id](Key::message_id), detects only redeliveries by SQS. It does not detect a message
+/// that the producer sends twice, or that SQS redrives. The manual has more in `docs/keys.md`.
 ///
 /// ```
 /// use lambda_idempotency::Key;
@@ -37,15 +36,15 @@ use crate::protocol::record_id::{RecordKey, refuse_none, whole_key};
 /// # Ok::<(), lambda_idempotency::Error>(())
 /// ```
 ///
-/// A message whose key is absent, `null`, empty or only white space fails by default. See
+/// A message whose key is absent, `null`, empty or only whitespace fails by default. See
 /// [`MissingKey`](crate::MissingKey).
 ///
 /// # Edge cases
 ///
-/// - Producers often turn a missing id into a text. So `null`, `undefined`, `""` (two quotation
+/// - Producers often turn a missing id into a string. So `null`, `undefined`, `""` (two quotation
 ///   marks), `None`, `<nil>`, `[object Object]` and the nil UUID count as a missing key. They are
 ///   accepted as one of several [parts](Key::parts). If the nil UUID really is one of your ids, let
-///   [`key_by`](crate::SqsService::key_by) return another text for that one id.
+///   [`key_by`](crate::SqsService::key_by) return a different string for that one id.
 /// - Any other placeholder is an ordinary key, so all messages with it share one record.
 /// - If you join several values into a key yourself, check each value first. For example,
 ///   `to_string` on a missing field of a `serde_json::Value` gives `null`, which the crate can't
@@ -76,12 +75,12 @@ impl Key {
     /// Uses the SQS message id. This is the default key, unless you set an
     /// [envelope](crate::SqsService::envelope) or turn steps on.
     ///
-    /// The id stays the same when SQS delivers the message again. If `SqsRetries` or the `redrive`
+    /// The id stays the same when SQS redelivers the message. If `SqsRetries` or the `redrive`
     /// command has sent the message to another queue, the key is still its [original message
     /// id](Delivery::identity).
     ///
     /// The id **changes** if the producer sends the message again, or if SQS itself moves the
-    /// message to a dead-letter queue and later redrives it.
+    /// message to a dead-letter queue (DLQ) and later redrives it.
     pub fn message_id() -> Self {
         Self(KeyKind::MessageId)
     }
@@ -108,8 +107,8 @@ impl Key {
     /// # Ok::<(), lambda_idempotency::Error>(())
     /// ```
     ///
-    /// The field has to be a string, a number or a boolean. To use several fields of an object or
-    /// an array, combine them with [`Key::parts`].
+    /// The field must be a string, a number or a boolean. To use several fields of an object or an
+    /// array, combine them with [`Key::parts`].
     ///
     /// The key is the field's text:
     ///
@@ -117,7 +116,7 @@ impl Key {
     /// - A number is written in plain decimal notation, without trailing zeros after the point. So
     ///   `12.50`, `12.5` and `125e-1` all give the key `12.5`, and `10.0` and `1e1` give `10`. A
     ///   number that would need more than 400 zeros keeps an exponent, such as `1e401`.
-    /// - A string is used as it is, so `"12.5"` and `"12.50"` are different keys.
+    /// - A string is used as is, so `"12.5"` and `"12.50"` are different keys.
     ///
     /// # Errors
     ///

@@ -43,7 +43,7 @@ impl Attempt {
         }
     }
 
-    /// Returns the time by which your handler or closure has to finish. At that time the crate
+    /// Returns the time by which your handler or closure must finish. At that time the crate
     /// cancels it by dropping its future, and uses the remaining time to commit or to release the
     /// claim.
     pub fn deadline(&self) -> SystemTime {
@@ -64,28 +64,29 @@ impl Attempt {
     /// assert_ne!(attempt.downstream_key("charge"), attempt.downstream_key("refund"));
     /// ```
     ///
-    /// Make a charge in a [step](Self::step), which gives you this key and also saves the answer.
+    /// Charge a card in a [step](Self::step), which gives you this key and also saves the response.
     /// Without a step, every attempt repeats the call, even after the provider has forgotten the
     /// key, and no record shows that the call was made. Keep the default
-    /// [`Claim::First`](crate::Claim::First), so that only one handler at a time runs for a message.
+    /// [`Claim::First`](crate::Claim::First), so that only one handler at a time runs for a
+    /// message.
     ///
     /// The key is a hash of the consumer's name, the message's key and `call`. Read
-    /// `docs/steps.md#the-downstream-key` if two stacks share one account at the provider, or if the
-    /// provider accepts only shorter keys. Read `docs/steps.md#write-the-client-of-your-provider` if a
-    /// message's key can recur.
+    /// `docs/steps.md#the-downstream-key` if two stacks share one account at the provider, or if
+    /// the provider accepts only shorter keys. Read
+    /// `docs/steps.md#write-the-client-of-your-provider` if a message's key can recur.
     ///
     /// No upgrade of the crate changes this key.
     ///
-    /// The key does not depend on the body. Suppose that an attempt makes its call outside a step and
-    /// fails, and that the producer then sends a corrected body with the same key. The provider sees
-    /// the same downstream key again, so it either rejects the corrected request, or answers with the
-    /// result of the first request.
+    /// The key does not depend on the body. If an attempt makes its call outside a step and fails,
+    /// and the producer then sends a corrected body with the same key, the provider sees the same
+    /// downstream key again. It either rejects the corrected request or returns the result of the
+    /// first request.
     ///
     /// # Start a durable function once
     ///
-    /// If a queue triggers a Lambda durable function directly,
-    /// [each delivery starts a new execution](https://docs.aws.amazon.com/lambda/latest/dg/durable-execution-idempotency.html).
-    /// To get only one, let an ordinary handler read the queue and call `invoke` of the crate
+    /// If a queue triggers a Lambda durable function directly, [each delivery starts a new
+    /// execution](https://docs.aws.amazon.com/lambda/latest/dg/durable-execution-idempotency.html).
+    /// To start only one, have an ordinary handler read the queue and call `invoke` of the crate
     /// `aws-sdk-lambda`, with the invocation type `Event`. Pass a downstream key as the
     /// `durable_execution_name`, and the message's body as the payload. Take the message's key from
     /// its body, or a redrive by SQS changes the name. The handler needs the permission
@@ -94,7 +95,7 @@ impl Attempt {
     /// The key is a valid name for an execution, which can have up to 64 letters, digits, `-` and
     /// `_`. Lambda starts nothing if it gets the same name and payload again, and rejects the same
     /// name with a different payload. It remembers a name only as long as it keeps the execution,
-    /// so raise `RetentionPeriodInDays` (14 by default, 90 at most) to the retention of your
+    /// so increase `RetentionPeriodInDays` (14 by default, 90 at most) to the retention of your
     /// records.
     pub fn downstream_key(&self, call: &str) -> String {
         let key = downstream_key(&self.record_id, call);
@@ -103,7 +104,7 @@ impl Attempt {
     }
 
     /// Calls another service and saves the result in the idempotency record. A later attempt with
-    /// the same key gets the saved result, and does not call again.
+    /// the same key gets the saved result and does not repeat the call.
     ///
     /// ```
     /// # use lambda_idempotency::{Attempt, HandlerError};
@@ -115,63 +116,64 @@ impl Attempt {
     ///
     /// `call` receives the [downstream key](Self::downstream_key) for `name`. Send that key to the
     /// provider, unless your deployed function already sends one that stays the same
-    /// (`docs/steps.md#the-downstream-key`). If the call fails or is canceled, or the
-    /// function crashes before the result is saved, the next attempt calls again with the same key.
-    /// It does so only for 23 hours after the first call, because the provider may then have
-    /// forgotten the key: see [`Step::repeat_within`].
+    /// (`docs/steps.md#the-downstream-key`). If the call fails or is canceled, or the function
+    /// crashes before the result is saved, the next attempt repeats the call with the same key. It
+    /// does so only for 23 hours after the first call, because the provider may then have forgotten
+    /// the key: see [`Step::repeat_within`].
     ///
     /// - Turn steps on with [`strict_steps`](crate::IdempotencyBuilder::strict_steps). A step then
     ///   costs two writes: one for its name before the call, and one for its result.
-    /// - Give each step of a message its own name, of 1 to 255 bytes. Results are found by name, so
-    ///   steps may run in loops and in `join!`. Do not rename a step while its messages can still
-    ///   be delivered, because the new name has no saved result and a different downstream key.
+    /// - Give each step of a message its own name, of 1 to 255 bytes. Results are looked up by
+    ///   name, so steps may run in loops and in `join!`. Do not rename a step while its messages
+    ///   can still be delivered, because the new name has no saved result and a different
+    ///   downstream key.
     /// - Run the same steps in the same order in every attempt.
-    /// - A step keeps its first answer, and all other code runs again in each attempt. That matters
+    /// - A step keeps its first result, and all other code runs again in each attempt. That matters
     ///   for reads, random ids and the time: see `docs/steps.md#what-is-saved-and-what-runs-again`.
-    /// - Await each step to its end, and put timeouts, retries, locks and permits inside `call`.
-    /// - Return a final answer, such as a declined card, inside `Ok`. It can have 64 KB of JSON.
-    ///   Even the first attempt continues with the value that is read back from that JSON. So a
-    ///   field that serde skips gets its default, and `Some` of a value that is written as `null`
-    ///   comes back as `None`.
+    /// - Await each step to completion, and put timeouts, retries, locks and permits inside `call`.
+    /// - Return a final result, such as a declined card, inside `Ok`. It can be up to 64 KB of
+    ///   JSON. Even the first attempt continues with the value that is read back from that JSON. So
+    ///   a field that serde skips gets its default, and `Some` of a value that is written as `null`
+    ///   is read back as `None`.
     ///
     /// The manual has more in `docs/steps.md`.
     ///
     /// # Errors
     ///
     /// Returns the error of `call`, or an error that says why the step could not start or why its
-    /// result could not be saved or read. Pass the error on with `?`. The message then fails and is
-    /// delivered again. The client of an HTTP function gets 503 after a temporary error of `call`,
+    /// result could not be saved or read. Propagate the error with `?`. The message then fails and
+    /// is redelivered. The client of an HTTP function gets 503 after a temporary error of `call`,
     /// and 500 after most other errors.
     ///
-    /// After `call` has failed, the crate starts no other step or `run` in this attempt and commits
-    /// nothing, unless you run the same step again and it succeeds. If `call` returns
-    /// [`HandlerError::permanent`], your handler can fail the message for good with that error, but
-    /// it cannot commit either.
+    /// After `call` has failed, the crate starts no other step or `run` call in this attempt and
+    /// commits nothing, unless you run the same step again and it succeeds. If `call` returns
+    /// [`HandlerError::permanent`], your handler can fail the message permanently with that error,
+    /// but it cannot commit either.
     ///
     /// # Edge cases
     ///
-    /// - The crate waits for no task that you spawn, and a step that such a task creates after the
-    ///   handler has returned never runs. So await each task that runs steps. A step under
-    ///   `block_on` hangs.
-    /// - The crate cannot see that your code throws away a result that it has already received.
+    /// - The crate does not wait for tasks that you spawn, and a step that such a task creates
+    ///   after the handler has returned never runs. So await each task that runs steps. A step
+    ///   under `block_on` hangs.
+    /// - The crate cannot detect that your code discards a result that it has already received.
     ///   That happens, for example, if you put a timeout around a step and the code that follows
-    ///   it. Nor can it see that you ignore the error of a [`run`](crate::Idempotency::run) in a
-    ///   spawned task.
+    ///   it. Nor can it detect that you ignore the error of a [`run`](crate::Idempotency::run) call
+    ///   in a spawned task.
     /// - A step starts even if the deadline is only a moment away. Before a slow call, check
     ///   [`deadline`](Self::deadline) inside the closure.
-    /// - A message that runs without a key has no record, so its steps make their calls at every
+    /// - A message that runs without a key has no record, so its steps make their calls on every
     ///   delivery.
-    /// - The crate refuses a result of an `untagged` enum that reads back as another variant, but it
-    ///   can't see such an enum inside your type.
-    /// - A `run` without steps still commits while the handler has not reached an earlier attempt's
-    ///   step.
+    /// - The crate rejects a result of an `untagged` enum that deserializes as a different variant,
+    ///   but it can't detect such an enum inside your type.
+    /// - A `run` call without steps still commits while the handler has not reached an earlier
+    ///   attempt's step.
     ///
     /// # In a unit test
     ///
-    /// A message from [`Message::new`](crate::Message::new) has no record. Its steps call every
-    /// time, their names may repeat, and their results are not checked. After a step has failed, a
-    /// step with a new name is refused until the first has succeeded. No other rule applies there,
-    /// so also test your handler in a sandbox.
+    /// A message from [`Message::new`](crate::Message::new) has no record. Its steps make their
+    /// calls every time, their names may repeat, and their results are not checked. After a step
+    /// has failed, a step with a new name is rejected until the first has succeeded. No other rule
+    /// applies there, so also test your handler in a sandbox.
     #[track_caller]
     pub fn step<N, T, E, F, Fut>(
         &self,

@@ -27,8 +27,8 @@ use crate::trace::{TRACEPARENT, TRACESTATE, TraceContext};
 /// ```
 ///
 /// SQS can deliver a message many times, always with the same [`message_id`](Self::message_id). A
-/// redrive from a dead-letter queue [gives the message a new id][redrive], so take your keys from
-/// the body.
+/// redrive from a dead-letter queue (DLQ) [gives the message a new id][redrive], so take your keys
+/// from the body.
 ///
 /// `Debug` prints neither the body nor the values of attributes.
 ///
@@ -100,7 +100,7 @@ impl Delivery {
         self.fields.message_attributes.get(name)
     }
 
-    /// Returns how often SQS has delivered the message, including this delivery. The count is
+    /// Returns how many times SQS has delivered the message, including this delivery. The count is
     /// approximate, so 1 does not prove that this is the first delivery.
     pub fn receive_count(&self) -> Option<u32> {
         self.system_attribute("ApproximateReceiveCount")?
@@ -143,7 +143,7 @@ impl Delivery {
     }
 
     /// Returns the system attribute `DeadLetterQueueSourceArn`: the ARN of the queue from which SQS
-    /// moved the message to a dead-letter queue.
+    /// moved the message to a dead-letter queue (DLQ).
     pub fn dead_letter_source_arn(&self) -> Option<&str> {
         self.system_attribute("DeadLetterQueueSourceArn")
     }
@@ -156,8 +156,8 @@ impl Delivery {
     /// Returns whether the message comes from a FIFO queue. That is the case if the queue's ARN
     /// ends in `.fifo`, or if the message has both a `MessageGroupId` and a `SequenceNumber`.
     ///
-    /// The crate looks at these attributes because tools that run a function locally may leave out
-    /// the ARN or invent one. SQS gives a `SequenceNumber` only to messages of FIFO queues.
+    /// The crate looks at these attributes because tools that run a function locally may omit the
+    /// ARN or use a fake one. SQS gives a `SequenceNumber` only to messages of FIFO queues.
     pub fn is_fifo(&self) -> bool {
         let by_arn = self.source_arn().is_some_and(|arn| arn.ends_with(".fifo"));
         by_arn || (self.group_id().is_some() && self.system_attribute("SequenceNumber").is_some())
@@ -210,8 +210,8 @@ impl fmt::Debug for Delivery {
 
 /// A message attribute, with its data type and its value.
 ///
-/// The value of a `Number` is available as text, because SQS allows [38 digits][types], which is
-/// more than a float can hold.
+/// The value of a `Number` is available as a string, because SQS allows [38 digits][types], which
+/// is more than a float can hold.
 ///
 /// `Debug` prints only the data type.
 ///

@@ -25,7 +25,7 @@ use crate::transaction::IntoTransaction;
 /// }
 /// ```
 ///
-/// A closure works, too. It has to clone its clients for each message, because the future that it
+/// A closure works, too. It must clone its clients for each message, because the future that it
 /// returns can't borrow from the closure:
 ///
 /// ```
@@ -47,12 +47,12 @@ use crate::transaction::IntoTransaction;
 /// # If your handler does not compile
 ///
 /// - **"expected `Result<_, HandlerError>`, found `Result<_, Box<dyn Error …>>`" (E0271).** The
-///   handler has another error type, such as `lambda_runtime::Error`. Change that type to
+///   handler has a different error type, such as `lambda_runtime::Error`. Change that type to
 ///   [`HandlerError`]. Your other functions can keep theirs, because `?` converts it.
-/// - **"closure may outlive the current function" (E0373).** The closure borrows state from
-///   `main`, but a handler has to own its state. With only the `move` that the compiler suggests,
-///   you get "lifetime may not live long enough". So also clone the state for each message, or put
-///   it into a struct, as above.
+/// - **"closure may outlive the current function" (E0373).** The closure borrows state from `main`,
+///   but a handler must own its state. With only the `move` that the compiler suggests, you get
+///   "lifetime may not live long enough". So also clone the state for each message, or put it in a
+///   struct, as above.
 /// - **"async closure does not implement `Fn` because it captures state from its environment".**
 ///   The future of `async move |message| …` borrows your client from the closure. Write
 ///   `move |message| check(client.clone(), message)` instead, as above. That also helps if the

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::error::{Chain, Error, ErrorKind};
 
-/// The error that your handler returns. The message then fails, and is delivered again.
+/// The error that your handler returns. The message then fails and is redelivered.
 ///
 /// The `?` operator converts any error or string into a `HandlerError`. `Display` writes the whole
 /// chain of causes. The manual has more in `docs/errors.md`.
@@ -24,17 +24,18 @@ use crate::error::{Chain, Error, ErrorKind};
 /// assert_eq!(amount("0").unwrap_err().to_string(), "the amount is zero");
 /// ```
 ///
-/// If the closure of a [`run`](crate::Idempotency::run) has returned a [permanent](Self::permanent)
-/// error, `?` keeps the error of that `run` permanent. It also does so through an error of your own
-/// that has the error of the `run` as its [`source`](StdError::source).
+/// If the closure of a [`run`](crate::Idempotency::run) call returns a [permanent](Self::permanent)
+/// error, the call's error stays permanent when you propagate it with `?`. The same is true of your
+/// own error that has the call's error as its [`source`](StdError::source).
 ///
 /// # Edge cases
 ///
-/// Three wrappers hide the error of a `run`, so the message is retried as after a temporary error:
+/// Three wrappers hide the error of a `run` call, so the message is retried as after a temporary
+/// error:
 ///
 /// - An `anyhow::Error` without a context. Add `.context("…")` before the `?`.
-/// - A variant with `#[error(transparent)]`. Give it a text, as in `#[error("reserving failed")]`,
-///   and keep its `#[from]`.
+/// - A variant with `#[error(transparent)]`. Give it a message, as in
+///   `#[error("reserving failed")]`, and keep its `#[from]`.
 /// - A string, such as `error.to_string()`.
 // `std::error::Error` is not implemented: it would collide with the conversion from all errors.
 pub struct HandlerError {
@@ -45,12 +46,12 @@ pub struct HandlerError {
 }
 
 impl HandlerError {
-    /// Creates an error that another attempt can't fix. The crate logs it at `ERROR` instead of
-    /// `WARN`.
+    /// Creates an error that a retry can't fix, as for a poison message. The crate logs it at
+    /// `ERROR` instead of `WARN`.
     ///
-    /// By default, SQS still delivers the message again until it reaches `maxReceiveCount`. With
-    /// `SqsService::retries`, of the feature `sqs-visibility`, the crate sends the message to the
-    /// dead-letter queue at once.
+    /// By default, SQS still redelivers the message until it reaches `maxReceiveCount`. With
+    /// `SqsService::retries` (feature `sqs-visibility`), the crate sends the message to the
+    /// dead-letter queue (DLQ) immediately.
     ///
     /// ```
     /// # use lambda_idempotency::HandlerError;
@@ -64,11 +65,11 @@ impl HandlerError {
         }
     }
 
-    /// Creates an error that makes the message come back after `delay`. Use it if a service is
-    /// closed, or tells you how long to wait.
+    /// Creates an error that makes SQS redeliver the message after `delay`. Use it if a service is
+    /// unavailable or tells you how long to wait.
     ///
     /// The delay needs [`SqsService::retries`](crate::SqsService::retries). Without that setting,
-    /// or from a source other than SQS, the message comes back as after any other error. Each
+    /// or from a source other than SQS, the message is retried as after any other error. Each
     /// delivery still counts toward `maxReceiveCount`. SQS hides a message for at most 12 hours
     /// after it was received, so a longer delay is shortened.
     ///
@@ -99,8 +100,8 @@ impl HandlerError {
         }
     }
 
-    /// Returns whether it was created by [`permanent`](Self::permanent), or from the permanent error
-    /// of a `run`.
+    /// Returns whether the error was created by [`permanent`](Self::permanent), or from the
+    /// permanent error of a `run` call.
     pub fn is_permanent(&self) -> bool {
         self.permanent
     }

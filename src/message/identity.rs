@@ -11,19 +11,19 @@ impl Delivery {
     /// The name of the message attribute that holds the [original message id](Self::identity).
     pub const IDENTITY_ATTRIBUTE: &'static str = "LambdaIdempotencyIdentity";
 
-    /// Returns the original message id: the id that the message had before this project sent it to
-    /// another queue. For any other message, this is its current [id](Self::message_id).
+    /// Returns the original message id: the id that the message had before this crate or the CLI
+    /// sent it to another queue. For any other message, this is its current [id](Self::message_id).
     ///
     /// A message gets a new id each time it is sent. So `SqsRetries` and the `redrive` command save
     /// the first id in an [attribute](Self::IDENTITY_ATTRIBUTE). `Key::message_id()`, and
     /// `messageId` in a JMESPath key, use that id. The message therefore keeps its record, the
-    /// results of its steps and its downstream keys, however often these two move it.
+    /// results of its steps and its downstream keys, no matter how often these two move it.
     ///
     /// SQS allows ten attributes on a message. Send at most nine, to leave room for that attribute.
     ///
-    /// **A redrive by SQS itself, as from the console, changes this id,** unless the message has
-    /// the attribute already. So take the key of a `run` or of a call from the body, and use this
-    /// id to follow a message in your log:
+    /// **A redrive by SQS itself, such as from the console, changes this id,** unless the message
+    /// already has the attribute. So take the key for `run` or for a downstream call from the body,
+    /// and use this id to follow a message in your log:
     ///
     /// ```
     /// # fn log(delivery: &lambda_idempotency::Delivery) {
@@ -33,9 +33,9 @@ impl Delivery {
     ///
     /// # Edge cases
     ///
-    /// - All copies that have the same body and this attribute are one message to a consumer whose
-    ///   key is the message id, even if their other attributes differ. So leave the attribute out
-    ///   when you forward a message. To try a message again later, return
+    /// - All copies that have the same body and this attribute count as one message for a consumer
+    ///   whose key is the message id, even if their other attributes differ. So leave the attribute
+    ///   out when you forward a message. To retry a message later, return
     ///   `HandlerError::retry_after` instead of sending a copy.
     /// - Functions that do not use this crate, such as those with Powertools, see only the new id.
     ///   If you are replacing such a function, finish the deployment before you redrive messages.
@@ -55,10 +55,10 @@ impl Delivery {
     /// assert!(value.starts_with("m-1:2cf24dba"));
     /// ```
     ///
-    /// The value is the original id, a colon, and the SHA-256 of the body in lower-case
-    /// hexadecimal. The crate ignores the attribute on a message with any other body. Without that
-    /// check, a handler that copies its message's attributes to the messages that it sends would
-    /// make all of them duplicates of each other.
+    /// The value is the original id, a colon, and the SHA-256 of the body in lowercase hexadecimal.
+    /// The crate ignores the attribute on a message with any other body. Without that check, a
+    /// handler that copies its message's attributes to the messages that it sends would make all of
+    /// them duplicates of each other.
     pub fn identity_value(identity: &str, body: &str) -> String {
         format!("{identity}:{}", sha256(body))
     }

@@ -171,7 +171,7 @@ impl<B, S: Source> Message<B, S> {
         }
     }
 
-    /// Returns the facts about the message that all sources have in common, such as its id.
+    /// Returns the message metadata that all sources have in common, such as its id.
     pub fn origin(&self) -> Origin<'_> {
         self.source.origin()
     }
@@ -188,7 +188,7 @@ impl<B, S: Source> Message<B, S> {
         &self.attempt
     }
 
-    /// Returns the time by which the handler has to finish. At that time the crate cancels the
+    /// Returns the time by which the handler must finish. At that time the crate cancels the
     /// handler by dropping its future.
     pub fn deadline(&self) -> SystemTime {
         self.attempt.deadline()
@@ -201,7 +201,7 @@ impl<B, S: Source> Message<B, S> {
     }
 
     /// Calls another service and saves the result, so that a later attempt at this message does not
-    /// call again.
+    /// repeat the call.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Message, Transaction};

@@ -4,14 +4,14 @@
 use std::fmt;
 use std::time::SystemTime;
 
-/// The place that a message came from. This is the second type parameter of
+/// The source that a message came from. This is the second type parameter of
 /// [`Message`](crate::Message) and [`Handler`](crate::Handler). For SQS, it is
 /// [`Delivery`](crate::Delivery).
 ///
 /// You can't implement this trait. Each source needs a service in this crate that reads its events
 /// and reports failures in the form that Lambda expects for that source.
 pub trait Source: sealed::Sealed + Send + Sync + 'static {
-    /// Returns the facts about a message that all sources have in common.
+    /// Returns the message metadata that all sources have in common.
     fn origin(&self) -> Origin<'_>;
 }
 
@@ -19,10 +19,11 @@ pub(crate) mod sealed {
     pub trait Sealed {}
 }
 
-/// The facts about a message that all sources have in common.
+/// The message metadata that all sources have in common.
 ///
-/// Use it in logs, and in a handler that serves several sources. Facts that only one source has are
-/// methods of that source, such as [`Delivery::group_id`](crate::Delivery::group_id).
+/// Use it in logs, and in a handler that serves several sources. Metadata that only one source has
+/// is available from methods of that source, such as
+/// [`Delivery::group_id`](crate::Delivery::group_id).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Origin<'a> {
@@ -31,8 +32,8 @@ pub struct Origin<'a> {
     /// The id that the source gave the message, if it is known. A redrive changes the id of an SQS
     /// message, so take your keys from the body.
     pub id: Option<&'a str>,
-    /// The number of deliveries so far, this one included, if the source counts them. It may be too
-    /// low: 1 does not prove that this is the first delivery.
+    /// The number of deliveries so far, including this one, if the source counts them. It may be
+    /// too low: 1 does not prove that this is the first delivery.
     pub delivery_count: Option<u32>,
     /// The time at which the message was sent to the source, if it is known.
     pub sent_at: Option<SystemTime>,

@@ -4,7 +4,7 @@ use super::machine::Mode;
 
 /// When a message claims its key: before its handler runs, together with its writes, or not at all.
 ///
-/// The first two choices keep a record of each message. They work at the same time on the same key,
+/// The first two choices keep a record of each message. They can run concurrently on the same key,
 /// so you can switch between them with an ordinary deployment. [`ByVersion`](Self::ByVersion) keeps
 /// no record.
 ///
@@ -24,7 +24,7 @@ use super::machine::Mode;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Claim {
-    /// Claims the key, runs the handler, and then commits. This is the default and fits every
+    /// Claims the key, runs the handler, and then commits. This is the default and suits every
     /// handler: until the lease ends, no other attempt runs the handler for this key.
     #[default]
     First,
@@ -33,9 +33,9 @@ pub enum Claim {
     ///
     /// Use it only for handlers that just compute their writes. The handler can also run for a copy
     /// that arrives at the same time, that the producer sends later, or that is redriven, and for
-    /// any repeat of an event, an HTTP request or a `run`, although the writes of only one copy are
-    /// applied. That is wrong for a handler that is expensive, or that calls a payment provider, an
-    /// e-mail service or another queue.
+    /// any repeat of an event, an HTTP request or a `run` call, although the writes of only one
+    /// copy are applied. That is wrong for a handler that is expensive, or that calls a payment
+    /// provider, an email service or another queue.
     AtCommit,
     /// Keeps no record, and relies on the version in your own item. A message with one write takes
     /// one request and one write unit. The manual has more in `docs/by-version.md`.
@@ -49,8 +49,8 @@ pub enum Claim {
     /// version guard on a put or an update, unless it is empty or consists of one guarded delete.
     /// It can't have an `or_else`, a result, or an `if_stale` that writes or sends something.
     ///
-    /// A duplicate is applied again if a guard of your own still holds after its write, or if you
-    /// have deleted the item: see `docs/by-version.md#what-is-weaker-than-with-records`.
+    /// A duplicate is applied again if your own guard still holds after its write, or if you have
+    /// deleted the item: see `docs/by-version.md#what-is-weaker-than-with-records`.
     ByVersion,
 }
 

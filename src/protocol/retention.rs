@@ -4,7 +4,8 @@ use std::time::Duration;
 
 const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 
-/// How long the crate keeps a record, and so how long it remembers that a message was completed.
+/// How long the crate keeps a record, and therefore how long it remembers that a message was
+/// completed.
 ///
 /// ```
 /// use lambda_idempotency::Retention;
@@ -14,8 +15,8 @@ const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 /// assert_eq!(Retention::from(Duration::from_hours(1)), Retention::hours(1));
 /// ```
 ///
-/// **Keep records for longer than any message can take to come back.** If a message arrives after
-/// its record has expired, your handler runs again. The default is 60 days for every source.
+/// **Keep records for longer than any message can take to arrive again.** If a message arrives
+/// after its record has expired, your handler runs again. The default is 60 days for every source.
 ///
 /// `docs/retention.md` has the times for standard and FIFO queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -27,7 +28,7 @@ pub struct Retention {
 impl Retention {
     /// The longest retention, 3,650 days. The crate uses it for the idempotency records of parked
     /// stream records, because those can wait for a long time before you reprocess them.
-    /// `docs/parking.md` says when you have to reprocess them sooner.
+    /// `docs/parking.md` says when you must reprocess them sooner.
     pub const LONGEST: Self = Self::days(3650);
 
     /// The longest time for which SQS keeps a message in one queue.
@@ -61,7 +62,7 @@ impl Retention {
 
 impl Default for Retention {
     /// Returns 60 days. That covers a copy that waits for 14 days each in an outbox, in a FIFO
-    /// queue, in its dead-letter queue, and in the queue again after a redrive.
+    /// queue, in its dead-letter queue (DLQ), and in the queue again after a redrive.
     fn default() -> Self {
         Self::days(60)
     }

@@ -28,7 +28,7 @@ const ALWAYS_COUNTED: [Outcome; 5] = [
     Outcome::Unprocessed,
 ];
 
-/// An observer that publishes CloudWatch metrics. It prints one line to standard output per batch,
+/// An observer that publishes CloudWatch metrics. It prints one line per batch to standard output,
 /// which CloudWatch turns into metrics, so it sends no request.
 ///
 /// The dimensions are `service` and `consumer`. A batch of more than 100 messages can take several
@@ -85,7 +85,7 @@ impl EmbeddedMetrics {
         self
     }
 
-    /// Writes to another place than standard output, for tests.
+    /// Writes to `output` instead of standard output, for tests.
     #[must_use]
     pub fn output(self, output: impl Write + Send + 'static) -> Self {
         locked(&self.state).output = Box::new(output);

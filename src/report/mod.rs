@@ -25,10 +25,10 @@ use crate::message::SourceKind;
 /// does not depend on the file that logs.
 const TARGET: &str = module_path!();
 
-/// A report on a message, or on a call of [`Idempotency::run`](crate::Idempotency::run), for an
+/// A report on a message, or on a call to [`Idempotency::run`](crate::Idempotency::run), for an
 /// [`Observer`].
 ///
-/// `Debug` prints neither the record id nor the result, because they hold data of the message.
+/// `Debug` prints neither the record id nor the result, because they contain data from the message.
 #[non_exhaustive]
 pub struct Report {
     /// The consumer's name.
@@ -41,7 +41,7 @@ pub struct Report {
     /// The id of the idempotency record. `None` if the message has no key, was not started, or
     /// ended before its key was read.
     pub record_id: Option<Arc<str>>,
-    /// The number of times that the message has been received, as SQS counts.
+    /// The number of times that the message has been received, as counted by SQS.
     pub receive_count: Option<u32>,
     /// The kind of source that the message or request came from. `None` for a call to `run`.
     pub source: Option<SourceKind>,
@@ -50,7 +50,7 @@ pub struct Report {
     /// The reason, where the outcome alone does not explain it.
     pub reason: Option<Reason>,
     /// The number of the alternative that was committed, counted from 1 in the order in which the
-    /// handler has chained them. `None` for the handler's own transaction and for a duplicate.
+    /// handler chained them. `None` for the handler's own transaction and for a duplicate.
     pub alternative: Option<u32>,
     /// The error of a message that is not acknowledged or was parked, if there is one.
     pub error: Option<Error>,
@@ -63,19 +63,20 @@ pub struct Report {
     /// attempt made the same call and saved its result first. The provider treats the two calls as
     /// one only if it honors the downstream key.
     pub repeated_calls: u32,
-    /// How often the message has [run again](crate::Write::rerun_if_condition_fails) in this
-    /// delivery, because it had lost a race. `requests` and `duration` cover all runs, while
+    /// The number of [reruns](crate::Write::rerun_if_condition_fails) of the message in this
+    /// delivery, each after a write conflict. `requests` and `duration` cover all runs, while
     /// `handler_duration` and `commit_duration` are those of the last run.
     ///
-    /// If an [`Idempotency::run`](crate::Idempotency::run) inside the handler loses a race, it has no
-    /// report of its own, and the message's `requests` include its requests.
+    /// If the optimistic lock of an [`Idempotency::run`](crate::Idempotency::run) call inside the
+    /// handler fails, that call has no report of its own, and the message's `requests` include its
+    /// requests.
     pub reruns: u32,
-    /// The time from the sending of the message to its start here, if the source tells when it was
-    /// sent.
+    /// The time from when the message was sent until its processing started, if the source reports
+    /// when it was sent.
     pub age: Option<Duration>,
-    /// The time from the start of the message to its end.
+    /// The time that it took to process the message.
     pub duration: Duration,
-    /// The time that the handler ran, if it did.
+    /// How long the handler ran, if it did.
     pub handler_duration: Option<Duration>,
     /// The time that it took to commit, or to release the claim, after the handler ended. `None` if
     /// the handler did not run.

@@ -10,9 +10,9 @@ use crate::runtime::panic::drop_payload;
 
 /// Receives a report for every message, for metrics and tests. Every `Fn(&Report)` is an observer.
 ///
-/// It is called once per message, also for duplicates and for messages that were not started, in
-/// the order in which they end. It should return at once. A panic in it is logged and changes
-/// nothing.
+/// It is called once per message, including duplicates and messages that were not started, in the
+/// order in which they finish. It should return immediately. A panic in it is logged and has no
+/// other effect.
 ///
 /// ```
 /// # use lambda_idempotency::{IdempotencyBuilder, Report};
@@ -27,7 +27,7 @@ pub trait Observer: Send + Sync + 'static {
     fn observe(&self, report: &Report);
 
     /// Writes what the observer has collected. Called when every message of an invocation is
-    /// reported, and after each call of [`Idempotency::run`](crate::Idempotency::run). Does nothing
+    /// reported, and after each call to [`Idempotency::run`](crate::Idempotency::run). Does nothing
     /// by default.
     fn flush(&self) {}
 }

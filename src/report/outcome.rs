@@ -24,19 +24,20 @@ pub enum Outcome {
     /// not run, except that it may have run with [`Claim::AtCommit`](crate::Claim::AtCommit), and
     /// its writes were then discarded.
     Duplicate,
-    /// Another attempt holds the key. The message comes back.
+    /// Another attempt holds the key. The message is redelivered.
     InProgress,
-    /// The message failed and comes back, unless it was sent to the dead-letter queue
-    /// ([`HandlerError::permanent`](crate::HandlerError::permanent)).
+    /// The message failed and is redelivered, unless it was sent to the dead-letter queue (DLQ):
+    /// see [`HandlerError::permanent`](crate::HandlerError::permanent).
     Failed,
-    /// The message was not started and comes back.
+    /// The message was not started and is redelivered.
     Unprocessed,
     /// Your `skip_if` rule selected the message, so the handler did not run. Lambda deletes the
     /// message.
     ///
-    /// With the reason [`Condition`](Reason::Condition) or [`PayloadMismatch`](Reason::PayloadMismatch),
-    /// a stream without parking, or a pipe from a stream, has continued without a record that can never
-    /// succeed. That record's work has not been done, so set an alarm: see `docs/outcomes.md#skipped`.
+    /// With the reason [`Condition`](Reason::Condition) or
+    /// [`PayloadMismatch`](Reason::PayloadMismatch), a stream without parking, or a pipe from a
+    /// stream, has skipped a poison message: a record that can never succeed. That record's work
+    /// has not been done, so set an alarm: see `docs/outcomes.md#skipped`.
     Skipped,
     /// The handler ran without an idempotency record, so another delivery would run it again.
     /// Lambda deletes the message. Either the message has no key and you chose
@@ -60,7 +61,7 @@ impl Outcome {
     }
 
     /// Returns whether Lambda deletes the message from the queue. Otherwise the crate reports the
-    /// message to Lambda as failed, and it comes back.
+    /// message as failed in the partial batch response, and SQS redelivers it.
     pub fn is_acknowledged(self) -> bool {
         match self {
             Self::Completed | Self::Duplicate | Self::Skipped | Self::Unprotected => true,
@@ -81,8 +82,8 @@ impl fmt::Display for Outcome {
 #[non_exhaustive]
 pub enum Reason {
     /// The message is completed without its writes, because a version guard has shown that it is
-    /// outdated. Usually your table already has a newer version of the item, or the same version with
-    /// the same contents: see `docs/outcomes.md#stale`.
+    /// outdated. Usually your table already has a newer version of the item, or the same version
+    /// with the same contents: see `docs/outcomes.md#stale`.
     Stale,
     /// A condition failed, and the message is completed with the writes of an
     /// [`or_else`](crate::Transaction::or_else) or of [`if_stale`](crate::Transaction::if_stale).
@@ -97,17 +98,17 @@ pub enum Reason {
     Handler,
     /// The SQS record, its envelope or its body can't be decoded.
     Decode,
-    /// The message has no key, the value in its place can't be one, or the key belongs to
+    /// The message has no key, the selected value can't be used as a key, or the key belongs to
     /// [another owner](ErrorKind::OtherOwner).
     Key,
-    /// The key was used before with another payload.
+    /// The key was used before with a different payload.
     PayloadMismatch,
     /// Another attempt took the key over.
     LeaseLost,
-    /// The time was up.
+    /// Time ran out.
     Deadline,
-    /// A condition of a write failed. That includes a version guard whose item does not prove that the
-    /// message is outdated: see `docs/outcomes.md#condition`.
+    /// A condition of a write failed. That includes a version guard whose item does not prove that
+    /// the message is outdated: see `docs/outcomes.md#condition`.
     Condition,
     /// DynamoDB rejected a request, could not be reached, or holds a record that can't be read.
     /// This is also the reason if the commit may have been applied: see
@@ -122,10 +123,11 @@ pub enum Reason {
     /// An earlier message of the same FIFO group, or an earlier stream record with the same
     /// ordering key, is not done.
     Group,
-    /// Protection is turned off for local work, by the environment variable `IDEMPOTENCY_DISABLED`.
+    /// Protection is turned off for local development, by the environment variable
+    /// `IDEMPOTENCY_DISABLED`.
     Disabled,
-    /// The HTTP request runs without protection because of its method. It is a `GET`, for example, or a
-    /// `PUT` or `DELETE` without the key's header.
+    /// The HTTP request runs without protection because of its method. It is a `GET`, for example,
+    /// or a `PUT` or `DELETE` without the idempotency key header.
     Method,
 }
 

@@ -7,22 +7,23 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::FutureExt as _;
 
-/// Tells the time and sleeps.
+/// A source of the current time and of timers.
 ///
-/// [`SystemClock`] is the default. A test passes its own clock to
-/// [`IdempotencyBuilder::clock`](crate::IdempotencyBuilder::clock), and so tests leases, deadlines
-/// and backoff without waiting.
+/// [`SystemClock`] is the default. Pass your own clock to
+/// [`IdempotencyBuilder::clock`](crate::IdempotencyBuilder::clock) to test leases, deadlines and
+/// backoff without waiting.
 pub trait Clock: Send + Sync + 'static {
-    /// Returns the current time. Leases and expirations are computed from it. Clock skew can run a
-    /// handler twice. It can't commit twice unless it exceeds the retention (I1).
+    /// Returns the current time. Leases and expirations are computed from it. Clock skew can make a
+    /// handler run twice. It can't cause a second commit unless it exceeds the retention.
     fn now(&self) -> SystemTime;
 
     /// Completes once `duration` has passed on this clock.
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 
-    /// Returns a random duration between zero and `limit`: the pause before a request is retried.
+    /// Returns a random duration between zero and `limit`: the backoff delay before a request is
+    /// retried.
     ///
-    /// Override it where a run has to replay exactly.
+    /// Override it if a run must be exactly reproducible.
     fn jitter(&self, limit: Duration) -> Duration {
         limit.mul_f64(fastrand::f64())
     }

@@ -10,7 +10,7 @@ use crate::transaction::field_advice::FieldAdvice;
 const MORE: &str = "More: docs/contention.md#if-a-save-is-refused";
 
 /// The reason why a [`Snapshot`](crate::Snapshot) could not be read. `Display` and `Debug` write
-/// the table and every cause, but no value of the item.
+/// the table and every cause, but none of the item's values.
 pub struct SnapshotError {
     table: String,
     cause: Cause,

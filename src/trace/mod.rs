@@ -28,13 +28,14 @@ const MAX_LINEAGE_BYTES: usize = 200;
 /// [`IdempotencyBuilder::trace_propagator`](crate::IdempotencyBuilder::trace_propagator).
 ///
 /// A context is a map with some of the keys `traceparent`, `tracestate` and `x-amzn-trace-id`. The
-/// propagators of OpenTelemetry read and write such a map as it is. The manual has an
+/// propagators of OpenTelemetry read and write such a map directly. The manual has an
 /// implementation in `docs/logs.md#follow-a-trace-through-the-queues`.
 ///
-/// If a method panics, the crate logs an error, and processes the message all the same.
+/// If a method panics, the crate logs an error and still processes the message.
 pub trait TracePropagator: Send + Sync + 'static {
     /// Links the span of an incoming message to the context of its sender. The span has not been
-    /// entered yet, so you can still set its parent. A message without a context causes no call.
+    /// entered yet, so you can still set its parent. The method is not called for a message without
+    /// a context.
     fn link(&self, span: &Span, sender: &HashMap<String, String>);
 
     /// Returns the context of the span in which a handler has run. The messages that the handler

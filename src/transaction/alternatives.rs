@@ -23,23 +23,23 @@ impl<R> Transaction<R> {
     /// ```
     ///
     /// You can call this method several times. The crate tries the alternatives in order, and
-    /// commits the first one whose conditions hold. It does so whichever condition of this
+    /// commits the first one whose conditions hold. It does so no matter which condition of this
     /// transaction has failed.
     ///
     /// An alternative can write the item whose condition has failed, for example to create or reset
-    /// it. If that put, update or delete has no condition, it is committed only while each condition
-    /// that has failed on its item is still false. If another writer makes one true in between, the
-    /// crate starts again with this transaction, without running the handler. After ten such restarts,
-    /// the message fails with the reason `condition`.
+    /// it. If that put, update or delete has no condition, it is committed only while each
+    /// condition that has failed on its item is still false. If another writer makes one true in
+    /// between, the crate starts again with this transaction, without running the handler. After
+    /// ten such restarts, the message fails with the reason `condition`.
     ///
     /// **This does not protect a write that has its own condition, or two puts without
-    /// [`key_attributes`](crate::IdempotencyBuilder::key_attributes).** For those, read the item first:
-    /// see `docs/effects.md#create-an-item-if-it-is-missing`.
+    /// [`key_attributes`](crate::IdempotencyBuilder::key_attributes).** For those, read the item
+    /// first: see `docs/effects.md#create-an-item-if-it-is-missing`.
     ///
     /// No `or_else` is committed if a version guard fails. Use [`if_stale`](Self::if_stale) for
     /// that case. Nor is one committed if an optimistic lock fails, such as that of a
-    /// [`Snapshot`](crate::Snapshot), or if the crate notices that a condition is false only because
-    /// an amount is stored as a string.
+    /// [`Snapshot`](crate::Snapshot), or if the crate detects that a condition is false only
+    /// because an amount is stored as a string.
     pub fn or_else(mut self, alternative: Transaction<R>) -> Self {
         self.check_if_stale_is_last(&alternative);
         self.append(alternative);
@@ -64,16 +64,17 @@ impl<R> Transaction<R> {
     ///
     /// If `instead` is committed, the message ends with the reason `alternative`, not `stale`.
     ///
-    /// `instead` is also committed in two cases that would otherwise fail the message: if the item has
-    /// the same version with other contents, and if one guard fails while another holds. To drop such a
-    /// message, pass `Transaction::new()`. If a guard is false but the stored item proves nothing, the
-    /// message still fails: see `docs/outcomes.md#if-a-version-guard-proves-nothing`.
+    /// `instead` is also committed in two cases that would otherwise fail the message: if the item
+    /// has the same version with different contents, and if one guard fails while another holds. To
+    /// drop such a message, pass `Transaction::new()`. If a guard is false but the stored item
+    /// proves nothing, the message still fails: see
+    /// `docs/outcomes.md#if-a-version-guard-proves-nothing`.
     ///
     /// Call this method only once, on the outermost transaction, and after any `or_else`.
     ///
     /// `instead` may have its own conditions and alternatives. If a version guard fails in
-    /// `instead`, too, an outdated message ends as `stale` and nothing is written. Conditions that have
-    /// failed before the guard do not restrict the writes of `instead`.
+    /// `instead`, too, an outdated message ends as `stale` and nothing is written. Conditions that
+    /// have failed before the guard do not restrict the writes of `instead`.
     pub fn if_stale(mut self, mut instead: Transaction<R>) -> Self {
         self.check_if_stale_is_last(&instead);
         let mut next = Some(&mut instead);

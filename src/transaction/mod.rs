@@ -62,7 +62,7 @@ const MAX_ALTERNATIVES: usize = 99;
 /// The DynamoDB writes that a handler returns, and optionally a result to store.
 ///
 /// The crate commits the writes after the handler has returned. It sends them in the same
-/// `TransactWriteItems` request that marks the message as completed, so they are applied together
+/// `TransactWriteItems` request that marks the message as completed, so they are applied atomically
 /// and only once.
 ///
 /// ```
@@ -162,11 +162,11 @@ impl<R> Transaction<R> {
     ///
     /// A decimal type is stored as a string, unless you mark its field with
     /// [`number`](crate::number). If you put an item that you have read, give it the fields that
-    /// `docs/handlers.md#dynamodbs-types-in-rust` lists, because a put can't tell that a value had another type.
+    /// `docs/types.md` lists, because a put can't tell that a value had a different type.
     ///
     /// If the compiler says that `AttributeValue` does not implement `Serialize`, your item is
-    /// already a map of the SDK. Pass `client.put_item().table_name(table).set_item(Some(item))`
-    /// to [`write`](Self::write) instead.
+    /// already an SDK map. Pass `client.put_item().table_name(table).set_item(Some(item))` to
+    /// [`write`](Self::write) instead.
     ///
     /// # Edge cases
     ///
@@ -198,25 +198,25 @@ impl<R> Transaction<R> {
     /// applied and no result is stored. The outcome is `completed`, with the reason `stale`. A
     /// stored item that lacks the version attribute is replaced.
     ///
-    /// **A guard drops the whole message, so a newer message has to replace everything that the
-    /// older one would have written,** apart from what [`if_stale`](Self::if_stale) repeats.
-    /// The manual has more in `docs/effects.md#ignore-outdated-messages`.
+    /// **A guard drops the whole message, so a newer message must replace everything that the older
+    /// one would have written,** apart from what [`if_stale`](Self::if_stale) repeats. The manual
+    /// has more in `docs/effects.md#ignore-outdated-messages`.
     ///
-    /// **This is not an optimistic lock.** The version has to come from the message. If you read
-    /// the item and add 1 to its version, concurrent messages store the same version, and all but
-    /// one fail or are dropped as `stale`. Use a [`Snapshot`](crate::Snapshot) for that.
+    /// **This is not an optimistic lock.** The version must come from the message. If you read the
+    /// item and add 1 to its version, concurrent messages store the same version, and all but one
+    /// fail or are dropped as `stale`. Use a [`Snapshot`](crate::Snapshot) for that.
     ///
     /// # Edge cases
     ///
     /// - A change that has the stored version, and differs only in a later time, is dropped as
-    ///   `stale`. A number can count as such a time if it fits the years 2025 to 2059: see
-    ///   `docs/effects.md#if-two-changes-have-the-same-version`.
+    ///   `stale`. A number can count as such a time if it falls within the years 2025 to 2059: see
+    ///   `docs/versions.md#if-two-changes-have-the-same-version`.
     /// - A UTC time in RFC 3339, such as `2026-01-31T10:00:05.25Z`, is ordered correctly with any
-    ///   number of decimals. Other strings are compared byte by byte, and the crate does not notice
+    ///   number of decimals. Other strings are compared byte by byte, and the crate does not detect
     ///   every pair that this puts in the wrong order. For example, a late `"1.9.10"` overwrites
     ///   `"1.10.0"`: see `docs/effects.md#choose-a-version`.
     /// - A UTC time with a suffix, such as Java's `Z[UTC]`, is ordered correctly, too. But if only
-    ///   some of your times have that suffix, they can be ordered wrongly.
+    ///   some of your times have that suffix, they can be ordered incorrectly.
     pub fn put_if_newer(
         self,
         table: impl Into<String>,
@@ -228,7 +228,7 @@ impl<R> Transaction<R> {
         })
     }
 
-    /// Deletes the item that has this primary key. It is no error if the item does not exist.
+    /// Deletes the item that has this primary key. It is not an error if the item does not exist.
     ///
     /// ```
     /// let key = serde_json::json!({ "order_id": "o-1" });
@@ -245,8 +245,8 @@ impl<R> Transaction<R> {
         })
     }
 
-    /// Adds an [`Update`](crate::Update), the write of a [`Snapshot`](crate::Snapshot), or a
-    /// [write of the AWS SDK](Write), such as `client.put_item()` without its `.send()`.
+    /// Adds an [`Update`](crate::Update), the write of a [`Snapshot`](crate::Snapshot), or a [write
+    /// built with the AWS SDK](Write), such as `client.put_item()` without its `.send()`.
     ///
     /// ```
     /// use lambda_idempotency::{Transaction, Update};
@@ -287,12 +287,12 @@ impl<R> Transaction<R> {
     /// assert!(Transaction::new().write(without_value).validate().is_err());
     /// ```
     ///
-    /// It checks the following, also in each alternative:
+    /// It checks the following in the transaction and in each alternative:
     ///
     /// - Each item can be serialized, and has no value that DynamoDB rejects, such as NaN or an
     ///   empty set. The item of a put is not too large.
-    /// - The transaction has at most 99 writes and 4 MB. The result is not counted, and of an update
-    ///   only its key is.
+    /// - The transaction has at most 99 writes and 4 MB. The result is not counted, and for an
+    ///   update only the key is counted.
     /// - No primary key is empty, and no item is written twice. For a put, this check is possible
     ///   only if a write on the same table reveals the names of the key attributes.
     ///
@@ -481,7 +481,7 @@ impl<W: Into<Write>> FromIterator<W> for Transaction {
 }
 
 impl<R> fmt::Debug for Transaction<R> {
-    /// Leaves out results and items, because they hold data from the message.
+    /// Omits results and items, because they hold data from the message.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Transaction")
             .field("stores_result", &self.stores_result)

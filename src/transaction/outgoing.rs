@@ -86,10 +86,10 @@ impl OutgoingMessage {
         }
     }
 
-    /// Creates a message whose body is exactly this text, such as XML or CSV.
+    /// Creates a message whose body is exactly this string, such as XML or CSV.
     ///
-    /// SQS takes no empty body, and no control characters but tabs and line breaks. Encode binary
-    /// data as Base64.
+    /// SQS does not accept an empty body, or control characters other than tabs and line breaks.
+    /// Encode binary data as Base64.
     pub fn text(body: impl Into<String>) -> Self {
         Self {
             body: body.into(),
@@ -122,7 +122,8 @@ impl OutgoingMessage {
     }
 
     /// Hides the message from its receiver until this long after the commit, for at most 15
-    /// minutes. This replaces the queue's own `DelaySeconds`. A FIFO queue can't delay one message.
+    /// minutes. This replaces the queue's own `DelaySeconds`. A FIFO queue can't delay individual
+    /// messages.
     ///
     /// The delay counts from the end of your handler, just before the commit, even if the relay
     /// sends the message. It is rounded up to whole seconds.
@@ -182,7 +183,7 @@ impl fmt::Debug for OutgoingMessage {
 }
 
 /// A value that [`Transaction::send`](crate::Transaction::send) takes: an [`OutgoingMessage`], or
-/// any value that can be serialized, which becomes a body of JSON.
+/// any value that can be serialized, which becomes a JSON body.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` can't be sent as a message",
     label = "derive `serde::Serialize` for this type, or pass an `OutgoingMessage` by value"

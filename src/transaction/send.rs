@@ -20,25 +20,26 @@ impl<R> Transaction<R> {
     /// # Ok::<(), lambda_idempotency::TransactionError>(())
     /// ```
     ///
-    /// For attributes, a delay, or a body that is not JSON, pass an [`OutgoingMessage`](crate::OutgoingMessage)
-    /// as `body`. A plain string is sent as a JSON string, with quotation marks.
+    /// For attributes, a delay, or a body that is not JSON, pass an
+    /// [`OutgoingMessage`](crate::OutgoingMessage) as `body`. A plain string is sent as a JSON
+    /// string, with quotation marks.
     ///
     /// The messages can arrive in any order, even in a FIFO queue.
     /// [`send_in_group`](Self::send_in_group) keeps the order only within one transaction.
     ///
     /// A transaction can send up to 100 messages, which together count as one of its 99 writes.
-    /// Each can have 255 KB, and all together 400 KB. For the total, add 300 bytes per message for
-    /// the queue's URL, and the length of its message group.
+    /// Each can be up to 255 KB, and all together 400 KB. For the total, add 300 bytes per message
+    /// for the queue's URL, and the length of its message group.
     ///
     /// # If a function sends to its own queue
     ///
-    /// Suppose that your handler works through a long list, and sends itself a message for each
-    /// next page. Lambda takes such a chain for an
-    /// [accidental loop](https://docs.aws.amazon.com/lambda/latest/dg/invocation-recursion.html),
-    /// and stops it after about 16 invocations. Lambda then no longer invokes your function for
-    /// that message, so your log shows nothing. The message ends in the dead-letter queue, and
-    /// Lambda counts it in the metric `RecursiveInvocationsDropped`. The same happens if several
-    /// functions send to each other in a circle.
+    /// If your handler works through a long list and sends itself a message for each next page,
+    /// Lambda treats the chain as an [accidental
+    /// loop](https://docs.aws.amazon.com/lambda/latest/dg/invocation-recursion.html), and stops it
+    /// after about 16 invocations. Lambda then no longer invokes your function for that message, so
+    /// your log shows nothing. The message ends up in the dead-letter queue (DLQ), and Lambda
+    /// counts it in the metric `RecursiveInvocationsDropped`. The same happens if several functions
+    /// send to each other in a cycle.
     ///
     /// If you want the loop, set `RecursiveLoop: Allow` in the function's properties, and make sure
     /// that your handler ends the chain. Otherwise, add an alarm on that metric.
@@ -50,8 +51,8 @@ impl<R> Transaction<R> {
     }
 
     /// Sends a message like [`send`](Self::send), in an SQS message group. The messages that one
-    /// transaction sends to one group leave in the order in which you added them, and a FIFO queue
-    /// keeps that order. The messages of a later transaction can overtake them: see
+    /// transaction sends to one group are sent in the order in which you added them, and a FIFO
+    /// queue keeps that order. The messages of a later transaction can overtake them: see
     /// `docs/fifo.md#forward-to-a-fifo-queue`.
     ///
     /// ```

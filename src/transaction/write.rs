@@ -24,7 +24,8 @@ use super::item::Item;
 ///
 /// The methods of a [`Snapshot`](crate::Snapshot) return a `Write`, too.
 ///
-/// If your writes are in a repository, let its methods return a `Write` instead of sending it:
+/// If your writes are in a repository type, have its methods return a `Write` instead of sending
+/// it:
 ///
 /// ```
 /// use aws_sdk_dynamodb::{Client, types::AttributeValue};
@@ -49,7 +50,7 @@ use super::item::Item;
 /// # Edge cases
 ///
 /// The client of the [`DynamoDbStore`](crate::DynamoDbStore) sends the write, not the client that
-/// built it. So the table has to be in the account and Region of the idempotency table.
+/// built it. So the table must be in the account and Region of the idempotency table.
 #[derive(Clone)]
 #[must_use = "a write does nothing unless a transaction has it"]
 pub struct Write {
@@ -176,7 +177,8 @@ impl Write {
 
     /// Makes the write's condition a version guard: if the condition is false, and the stored item
     /// proves that the message is outdated, the message does not fail. None of the transaction's
-    /// writes are applied and no result is stored. The outcome is `completed`, with the reason `stale`.
+    /// writes are applied and no result is stored. The outcome is `completed`, with the reason
+    /// `stale`.
     ///
     /// ```
     /// use aws_sdk_dynamodb::types::{AttributeValue, Update};
@@ -197,13 +199,13 @@ impl Write {
     ///
     /// To put a whole item, [`put_if_newer`](crate::Transaction::put_if_newer) is simpler.
     ///
-    /// **A guard drops the whole message, so a newer message has to replace everything that the
-    /// older one would have written,** apart from what [`if_stale`](crate::Transaction::if_stale)
+    /// **A guard drops the whole message, so a newer message must replace everything that the older
+    /// one would have written,** apart from what [`if_stale`](crate::Transaction::if_stale)
     /// repeats. Otherwise, see `docs/effects.md#if-messages-set-different-attributes`.
     ///
-    /// Only versions and tests of presence are proof. If the guard is false only because of another
-    /// part, such as `balance >= :n`, the message fails with the reason `condition`.
-    /// `docs/effects.md#write-your-own-guard` has the rules, and says what counts as a version.
+    /// Only versions and existence checks count as proof. If the guard is false only because of
+    /// another part, such as `balance >= :n`, the message fails with the reason `condition`.
+    /// `docs/versions.md#write-your-own-guard` has the rules, and says what counts as a version.
     ///
     /// Begin the condition with `attribute_not_exists(version) OR`, so that the first message can
     /// create the item.
@@ -212,12 +214,13 @@ impl Write {
     ///
     /// - A change that has the stored version is dropped if it differs only in a later time, or in
     ///   a value that DynamoDB computes: see
-    ///   `docs/effects.md#if-two-changes-have-the-same-version`.
-    /// - A guard on a `ConditionCheck` speaks for the whole message, whatever the other guards say.
+    ///   `docs/versions.md#if-two-changes-have-the-same-version`.
+    /// - A guard on a `ConditionCheck` decides for the whole message, regardless of the other
+    ///   guards.
     /// - A guarded delete removes the version with the item, so a late message creates the item
     ///   again. Store a higher version that is marked as deleted instead.
-    /// - A guard without a version, such as `expires > :now`, drops the message whenever it is false,
-    ///   unless the crate notices a mistake of types: see
+    /// - A guard without a version, such as `expires > :now`, drops the message whenever it is
+    ///   false, unless the crate detects a type mismatch: see
     ///   `docs/outcomes.md#mistakes-that-the-crate-does-not-notice`.
     /// - A guard with `attribute_exists(…)` drops an update that arrives before its item was
     ///   created.
@@ -235,8 +238,9 @@ impl Write {
     }
 
     /// Makes the write's condition an optimistic lock: if the condition is false, another writer
-    /// has changed what the handler has read. Nothing is written, and the handler runs again at
-    /// once, in the same invocation. No [`or_else`](crate::Transaction::or_else) is committed.
+    /// has changed what the handler read. Nothing is written, and the handler runs again
+    /// immediately, in the same invocation. No [`or_else`](crate::Transaction::or_else) is
+    /// committed.
     ///
     /// Use this method for a lock that your function already has. For a new one, use a
     /// [`Snapshot`](crate::Snapshot), which writes the condition for you. The manual has more in
@@ -266,12 +270,12 @@ impl Write {
     /// The message fails with the reason `condition` after 30 runs, after
     /// [`max_retry_time`](crate::IdempotencyBuilder::max_retry_time), or near the deadline.
     /// [`Idempotency::run`](crate::Idempotency::run) and HTTP requests do not run again, and fail
-    /// with [`ErrorKind::Condition`](crate::ErrorKind::Condition). A message's handler that passes
-    /// on the error of such a `run` does run again.
+    /// with [`ErrorKind::Condition`](crate::ErrorKind::Condition). A message's handler that
+    /// propagates the error of such a `run` call does run again.
     ///
-    /// **A rerun repeats the whole handler, except for its [steps](crate::Message::step).** So make
-    /// a call such as a charge a step, but no read that has to be fresh, such as the one on which the
-    /// condition depends. More: `docs/steps.md#what-is-saved-and-what-runs-again`.
+    /// **A rerun repeats the whole handler, except for its [steps](crate::Message::step).** So put
+    /// a call such as a charge in a step, but not a read that must be fresh, such as the one on
+    /// which the condition depends. See `docs/steps.md#what-is-saved-and-what-runs-again`.
     ///
     /// # Edge cases
     ///
@@ -279,7 +283,8 @@ impl Write {
     /// - A message that runs without a record saves no steps, so its rerun repeats them.
     /// - For a `Put` of the SDK, declare the table's
     ///   [`key_attributes`](crate::IdempotencyBuilder::key_attributes). Otherwise the commits of a
-    ///   batch can cancel each other, and all losers on that table take turns.
+    ///   batch can cancel each other, and all messages with a write conflict on that table rerun
+    ///   one at a time.
     pub fn rerun_if_condition_fails(mut self) -> Self {
         if !self.has_condition() {
             self.fail("it has `rerun_if_condition_fails`, but no condition; add a condition that compares the item with what the handler has read");

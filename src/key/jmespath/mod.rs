@@ -57,14 +57,14 @@ impl Key {
     /// set an [envelope](crate::Envelope), `body` is the message inside it. `messageId` is the
     /// [original message id](Delivery::identity).
     ///
-    /// The expression has to select a string, a number or a boolean, as for [`Key::body`]. It may
-    /// also end with a list of such values, as `two_fields` does, which works like
-    /// [`Key::parts`]. The message has no key if the value, or one value of the list, is missing or
-    /// `null`. If a part of your key is optional, write `not_null(x, 'null')`.
+    /// The expression must select a string, a number or a boolean, as for [`Key::body`]. It may
+    /// also end with a list of such values, as `two_fields` does, which works like [`Key::parts`].
+    /// The message has no key if the value, or one value of the list, is missing or `null`. If a
+    /// part of your key is optional, write `not_null(x, 'null')`.
     ///
     /// The functions `powertools_base64` and `powertools_base64_gzip` decode a string into a
     /// string. Like `powertools_json`, they return `null` for `null`. `docs/limits.md` says how
-    /// much they unpack.
+    /// much they decompress.
     ///
     /// # Errors
     ///
@@ -74,14 +74,14 @@ impl Key {
     ///
     /// # Mistakes that the crate does not detect
     ///
-    /// - **Using a value that changes when the message is delivered again or redriven.** The
-    ///   message then gets a new key and is processed again. Such values are `receiptHandle` and
-    ///   the attributes `ApproximateReceiveCount`, `ApproximateFirstReceiveTimestamp`,
+    /// - **Using a value that changes when the message is redelivered or redriven.** The message
+    ///   then gets a new key and is processed again. Such values are `receiptHandle` and the
+    ///   attributes `ApproximateReceiveCount`, `ApproximateFirstReceiveTimestamp`,
     ///   `MessageDeduplicationId`, `SenderId`, `SentTimestamp` and `SequenceNumber`. Only the first
     ///   two are sometimes detected. Send the value in the body instead. A key that selects all of
     ///   `messageAttributes` changes, too, because the `redrive` command adds an attribute.
     /// - **Putting a list such as `[tenant, id]` anywhere but at the end of the expression.** The
-    ///   crate does not notice a blank value inside `join`, a missing value before `|` or `[]`, a
+    ///   crate does not detect a blank value inside `join`, a missing value before `|` or `[]`, a
     ///   value that `[*]` leaves out, or an empty list as one of the values. All messages that lack
     ///   their id would then share a key.
     /// - **Putting `||` after a list,** as in `[a, b] || c`. The list is never false, so `c` is
@@ -94,8 +94,8 @@ impl Key {
     /// # Edge cases
     ///
     /// - A selected number keeps all its digits, but comparisons and functions see it as a 64-bit
-    ///   float. So `max` and `sort` can't tell ids from 2^53 on apart. They fail on a number that
-    ///   does not fit into 64 bits, or skip it.
+    ///   float. So `max` and `sort` can't distinguish ids of 2^53 and above. They fail on a number
+    ///   that does not fit into 64 bits, or skip it.
     /// - With `serde_json/arbitrary_precision`, write a fraction in the expression as
     ///   `to_number('1.5')`. With that feature, `to_string` keeps a number as it was written.
     ///

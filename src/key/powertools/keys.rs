@@ -10,12 +10,12 @@ use crate::message::Delivery;
 use crate::protocol::record_id::present;
 
 impl Key {
-    /// Makes a key that shares its records with a function that uses Powertools for Python. A
+    /// Creates a key that shares its records with a function that uses Powertools for Python. A
     /// message that one of the two functions has completed is a duplicate for the other, unless you
     /// keep no records.
     ///
     /// `prefix` is the Python function's `key_prefix`, or its default, such as
-    /// `my-function.app.handle`. `selector` has to select the same value as that function's
+    /// `my-function.app.handle`. `selector` must select the same value as that function's
     /// `event_key_jmespath`:
     ///
     /// | `event_key_jmespath` | `selector` |
@@ -35,30 +35,30 @@ impl Key {
     ///
     /// If you set an [envelope](crate::Envelope), the selector starts inside it. The Python
     /// expression `powertools_json(body).detail.id` then becomes `Key::body("/id")?`, and
-    /// `powertools_json(body).id` becomes [`Key::event_bridge_id`]. To keep an expression as it is,
-    /// set no envelope.
+    /// `powertools_json(body).id` becomes [`Key::event_bridge_id`]. To keep an expression
+    /// unchanged, set no envelope.
     ///
     /// Unlike other keys, this key depends on the value's type: the number `7` and the string `"7"`
     /// have different records. An object or an array can be a key, too.
     ///
     /// This key needs an explicit [retention](crate::IdempotencyBuilder::retention), and each kind
-    /// of work needs its own prefix. Read `docs/powertools.md` before you move a function.
+    /// of work needs its own prefix. Read `docs/powertools.md` before you migrate a function.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if no record of Powertools can
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if no Powertools record can
     /// have this prefix, or if the selector has no parts or is a Powertools key itself.
     ///
     /// # Expressions whose results differ
     ///
-    /// These JMESPath expressions can give another value here than in Powertools, so that the
+    /// These JMESPath expressions can give a different value here than in Powertools, so that the
     /// record is not found:
     ///
     /// - `to_string`, `.*`, `keys` or `values` of an object, and `to_string` of an array
-    /// - `to_string` of a number such as `10.0`, and `to_number` of a text such as `'007'`
+    /// - `to_string` of a number such as `10.0`, and `to_number` of a string such as `'007'`
     /// - arithmetic, such as `sum` or `floor`
-    /// - for TypeScript, an object with field names that differ only in case, `sort` of strings, and
-    ///   `length` or `reverse` of a string
+    /// - for TypeScript, an object with field names that differ only in case, `sort` of strings,
+    ///   and `length` or `reverse` of a string
     ///
     /// # If both functions run at the same time
     ///
@@ -67,7 +67,7 @@ impl Key {
     ///
     /// That matters if the old function is *late*, which means that it still runs after the new
     /// function has taken its key over. The cause can be a wrong clock, a record that expires while
-    /// the old function runs, or a request that is still under way when Lambda ends the invocation.
+    /// the old function runs, or a request that is still in flight when Lambda ends the invocation.
     ///
     /// | the late Powertools function | consequence |
     /// | --- | --- |
@@ -79,7 +79,7 @@ impl Key {
     ///
     /// - Powertools marks a record as completed in a separate request, so that record does not
     ///   prove that any writes were applied.
-    /// - Powertools knows nothing of steps. If it takes a key over from the Rust function, it
+    /// - Powertools does not know about steps. If it takes a key over from the Rust function, it
     ///   repeats their calls.
     /// - If the old function has not registered its Lambda context with Powertools, its claims have
     ///   no time limit. After a crash, the key is then blocked until the record expires.
@@ -87,12 +87,12 @@ impl Key {
         Self::shared(Prefix::new(Dialect::Python, prefix)?, selector)
     }
 
-    /// Makes a key that shares its records with a function that uses Powertools for TypeScript.
+    /// Creates a key that shares its records with a function that uses Powertools for TypeScript.
     ///
     /// `prefix` is that function's `keyPrefix`, or its default, which is the name of the Lambda
-    /// function. `selector` has to select the same value as its `eventKeyJmesPath`.
-    /// [`powertools_python`](Self::powertools_python) has a table of selectors, and what applies to
-    /// both languages.
+    /// function. `selector` must select the same value as its `eventKeyJmesPath`.
+    /// [`powertools_python`](Self::powertools_python) has a table of selectors and the rules that
+    /// apply to both languages.
     ///
     /// ```
     /// use lambda_idempotency::Key;
@@ -100,6 +100,10 @@ impl Key {
     /// let key = Key::powertools_typescript("accept-orders", Key::body("/order_id")?)?;
     /// # Ok::<(), lambda_idempotency::Error>(())
     /// ```
+    ///
+    /// Since version 2.37, Powertools for TypeScript also hashes a member named `__proto__`, and
+    /// orders member names that differ only in case by their case. The crate hashes as earlier
+    /// versions do, so it may not find the record of a key that has such members.
     ///
     /// # Errors
     ///

@@ -56,9 +56,9 @@ fn write_number(number: &str, text: &mut String) {
     NUMBER.write(float.abs(), text);
 }
 
-/// Sorts an object's members as Powertools for TypeScript does before hashing. Names that are array
-/// indices come first, in numeric order. The other names follow, compared in lower case as UTF-16.
-/// Names that differ only in case keep their original order.
+/// Sorts an object's members for hashing, as Powertools for TypeScript does before 2.37. Names that
+/// are array indices come first, in numeric order. The other names follow, compared in lower case
+/// as UTF-16. Names that differ only in case keep their original order.
 fn sorted(members: Vec<Member<'_>>) -> Vec<Member<'_>> {
     let mut members = unique(members);
     // In JavaScript, an assignment to this name adds no member.

@@ -23,16 +23,16 @@ impl<F> Step<F> {
         }
     }
 
-    /// Sets for how long after its first call the step may call again, if it has no result by then.
+    /// Sets how long after its first call the step may repeat that call, if it has no result yet.
     /// The default is 23 hours.
     ///
-    /// Suppose that a charge times out on Friday, and its message is redriven on Monday. Most
-    /// providers forget an idempotency key after 24 hours, so a second call would be a second charge.
-    /// After the window, the step therefore fails without calling, until an operator decides with the
-    /// command's `resolve`, or you deploy a longer window.
+    /// Most providers forget an idempotency key after 24 hours. If a charge times out on Friday and
+    /// its message is redriven on Monday, a second call would be a second charge. After the window,
+    /// the step therefore fails without making its call, until an operator resolves it with the
+    /// CLI's `resolve` command, or you deploy a longer window.
     ///
     /// Pass a little less than the time for which your provider remembers a key. Pass
-    /// [`Duration::MAX`] if a repeated call does no harm, as for a lookup.
+    /// [`Duration::MAX`] if a repeated call is harmless, such as a lookup.
     ///
     /// ```
     /// # use std::time::Duration;

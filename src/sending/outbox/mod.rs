@@ -78,7 +78,7 @@ const SDK_BACKOFF: Duration = Duration::from_millis(50);
 /// ```
 ///
 /// A message can arrive more than once. All its copies carry the same [original message
-/// id](crate::Delivery::identity), which a receiver that uses this crate takes as its default key.
+/// id](crate::Delivery::identity), which a receiver built with this crate uses as its default key.
 /// The manual has more in `docs/outbox.md`.
 ///
 /// # The time for sending
@@ -87,7 +87,7 @@ const SDK_BACKOFF: Duration = Duration::from_millis(50);
 /// handlers have not started by then go back to their queue. A call to `Idempotency::run` outside
 /// of a handler's task sends its messages before it returns.
 ///
-/// The function waits up to 2 seconds for an answer of a queue, and starts requests for up to 8
+/// The function waits up to 2 seconds for a queue to respond, and starts requests for up to 8
 /// seconds. If it leaves messages to the relay, it logs a warning with the reason.
 #[derive(Clone)]
 pub struct Outbox {
@@ -104,11 +104,11 @@ pub struct Outbox {
 
 impl Outbox {
     /// Creates an outbox that uses these clients and this table. [`from_env`](Self::from_env) is
-    /// shorter if you need no clients of your own.
+    /// shorter if you don't need your own clients.
     ///
-    /// The table needs the partition key `id` (a string), and must have no time to live. It has to
-    /// be in the same account and Region as the idempotency table. Several functions can share it,
-    /// but store nothing else in it.
+    /// The table needs the partition key `id` (a string), and must have no TTL. It must be in the
+    /// same account and Region as the idempotency table. Several functions can share it, but store
+    /// nothing else in it.
     pub fn new(
         dynamodb: aws_sdk_dynamodb::Client,
         sqs: aws_sdk_sqs::Client,
@@ -153,12 +153,12 @@ impl Outbox {
     ///
     /// The relay needs no registered queues, because each message is stored with its URL.
     ///
-    /// # Other targets than SQS
+    /// # Targets other than SQS
     ///
     /// The outbox sends only to SQS. To reach an event bus, a standard SNS topic or a state
-    /// machine, let an EventBridge pipe read the queue. The bus, topic or state machine gives each
-    /// copy of a message a new id. So that a receiver can still recognize the copies, the pipe has
-    /// to forward the attribute `LambdaIdempotencyIdentity`. The pipe in
+    /// machine, have an EventBridge pipe read the queue. The bus, topic or state machine gives each
+    /// copy of a message a new id. So that a receiver can still recognize the copies, the pipe must
+    /// forward the attribute `LambdaIdempotencyIdentity`. The pipe in
     /// `examples/orders/template.yaml` of the repository copies it into a field `identity`:
     ///
     /// ```yaml

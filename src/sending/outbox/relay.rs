@@ -36,8 +36,8 @@ pub struct Relay(Outbox);
 
 impl Outbox {
     /// Returns the relay, which sends the messages that a crash or an outage has left in the
-    /// outbox. Deploy it as a function with a timeout of 60 seconds, and let a schedule invoke it
-    /// every minute.
+    /// outbox. Deploy it as a function with a timeout of 60 seconds, and invoke it every minute on
+    /// a schedule.
     ///
     /// ```no_run
     /// # use lambda_idempotency::Outbox;
@@ -51,20 +51,20 @@ impl Outbox {
 
     /// Sends the messages that have waited in the outbox for more than a minute, and returns how
     /// many it has sent. The [relay](Self::relay) calls this method, so you need it only to do the
-    /// relay's job in a program of your own.
+    /// relay's job in your own program.
     ///
     /// It stops sending at `until`, and then takes up to 4 more seconds to remove the sent messages
-    /// from the table. If it has not read the whole table by then, the next sweep continues at that
-    /// place. Two sweeps may run at the same time. They can then send a message twice, but lose
-    /// none.
+    /// from the table. If it has not read the whole table by then, the next sweep continues where
+    /// this one stopped. Two sweeps may run at the same time. They can then send a message twice,
+    /// but lose none.
     ///
     /// # Errors
     ///
-    /// - [`Store`](crate::ErrorKind::Store) if the table can't be read, if sent messages can't
-    ///   be removed from it, or if DynamoDB rejects the note of this sweep. In the last case, the
-    ///   messages are still sent.
+    /// - [`Store`](crate::ErrorKind::Store) if the table can't be read, if sent messages can't be
+    ///   removed from it, or if DynamoDB rejects the write that records this sweep. In the last
+    ///   case, the messages are still sent.
     /// - [`Undone`](crate::ErrorKind::Undone) if a message is more than 10 minutes overdue, and
-    ///   either that message is still unsent or the time ended before the whole table was read.
+    ///   either that message is still unsent or time ran out before the whole table was read.
     pub async fn sweep(&self, until: SystemTime) -> Result<usize, Error> {
         let clock = self.clock.as_ref();
         let table = self.table(SendLimits::for_relay(clock, until));

@@ -36,28 +36,29 @@ pub struct AttributeNames {
 }
 
 impl AttributeNames {
-    /// Names the attribute with the record's id, which is the table's partition key. Default `id`.
+    /// Names the attribute with the record's id, which is the table's partition key. Defaults to
+    /// `id`.
     #[must_use]
     pub fn id(mut self, name: impl Into<String>) -> Self {
         self.id = name.into();
         self
     }
 
-    /// Names the attribute with the status, `INPROGRESS` or `COMPLETED`. Default `status`.
+    /// Names the attribute with the status, `INPROGRESS` or `COMPLETED`. Defaults to `status`.
     #[must_use]
     pub fn status(mut self, name: impl Into<String>) -> Self {
         self.status = name.into();
         self
     }
 
-    /// Names the TTL attribute, in seconds since the epoch. Default `expiration`.
+    /// Names the TTL attribute, in seconds since the epoch. Defaults to `expiration`.
     #[must_use]
     pub fn expiration(mut self, name: impl Into<String>) -> Self {
         self.expiration = name.into();
         self
     }
 
-    /// Names the attribute with the end of the lease, in milliseconds since the epoch. Default
+    /// Names the attribute with the end of the lease, in milliseconds since the epoch. Defaults to
     /// `in_progress_expiration`.
     #[must_use]
     pub fn lease(mut self, name: impl Into<String>) -> Self {
@@ -65,14 +66,14 @@ impl AttributeNames {
         self
     }
 
-    /// Names the attribute with the result. Default `data`.
+    /// Names the attribute with the result. Defaults to `data`.
     #[must_use]
     pub fn data(mut self, name: impl Into<String>) -> Self {
         self.data = name.into();
         self
     }
 
-    /// Names the attribute with the payload's fingerprint. Default `validation`.
+    /// Names the attribute with the payload's fingerprint. Defaults to `validation`.
     #[must_use]
     pub fn fingerprint(mut self, name: impl Into<String>) -> Self {
         self.fingerprint = name.into();
@@ -80,14 +81,14 @@ impl AttributeNames {
     }
 
     /// Names the attribute with the fencing token, a random id of the claim that holds the record.
-    /// Default `claim_token`.
+    /// Defaults to `claim_token`.
     #[must_use]
     pub fn token(mut self, name: impl Into<String>) -> Self {
         self.token = name.into();
         self
     }
 
-    /// Names the attribute that identifies the claim which created a record with steps. Default
+    /// Names the attribute that identifies the claim which created a record with steps. Defaults to
     /// `claim_origin`.
     #[must_use]
     pub fn origin(mut self, name: impl Into<String>) -> Self {
@@ -95,7 +96,7 @@ impl AttributeNames {
         self
     }
 
-    /// Names the attribute with the results of steps. Default `steps`.
+    /// Names the attribute with the step results. Defaults to `steps`.
     #[must_use]
     pub fn steps(mut self, name: impl Into<String>) -> Self {
         self.steps = name.into();

@@ -63,7 +63,7 @@ const DEFAULT_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 ///
 /// The store uses your client's credentials, Region, endpoint and HTTP stack, but not its timeouts
 /// and retries. It allows 1 second to connect and 2 seconds for each request. The SDK's retries are
-/// off, because the crate has to see each answer and retries by itself.
+/// off, because the crate needs to see each response and does its own retries.
 #[derive(Clone)]
 pub struct DynamoDbStore {
     client: Client,
@@ -98,7 +98,7 @@ impl DynamoDbStore {
     pub const GROUP_IAM_ACTIONS: [&'static str; 2] =
         ["dynamodb:BatchGetItem", "dynamodb:PartiQLInsert"];
 
-    /// Creates a store in this table.
+    /// Creates a store that uses this table.
     pub fn new(client: Client, table: impl Into<String>) -> Self {
         Self {
             client,
@@ -116,7 +116,7 @@ impl DynamoDbStore {
         .configured()
     }
 
-    /// Sets other names for the attributes.
+    /// Sets custom names for the attributes.
     #[must_use]
     pub fn attribute_names(mut self, names: AttributeNames) -> Self {
         self.layout.names = names;
@@ -157,8 +157,8 @@ impl DynamoDbStore {
     /// # }
     /// ```
     ///
-    /// Both keys have to be strings. Choose a `sort_value` that none of your own items has. The
-    /// command `lambda-idempotency` can't read the records of a table with a sort key.
+    /// Both keys must be strings. Choose a `sort_value` that none of your own items has. The
+    /// `lambda-idempotency` CLI can't read the records of a table with a sort key.
     #[must_use]
     pub fn fixed_sort_key(
         self,
@@ -179,7 +179,7 @@ impl DynamoDbStore {
         self
     }
 
-    /// Sets the format of results in records. Default: JSON text. Choose
+    /// Sets the format of results in records. The default is JSON text. Choose
     /// [`Native`](ResultFormat::Native) if functions with Powertools for TypeScript return them
     /// too.
     #[must_use]
@@ -188,14 +188,14 @@ impl DynamoDbStore {
         self
     }
 
-    /// Sets the time limit for connecting. Default 1 s.
+    /// Sets the timeout for connecting. The default is 1 second.
     #[must_use]
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self.configured()
     }
 
-    /// Sets the time limit for one attempt at a request. Default 2 s.
+    /// Sets the timeout for one attempt at a request. The default is 2 seconds.
     #[must_use]
     pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
         self.attempt_timeout = timeout;
@@ -272,7 +272,7 @@ impl DynamoDbStore {
 
 impl Store for DynamoDbStore {
     /// Claims the key with a conditional `PutItem`, whose replaced item shows whether this is a
-    /// takeover. A claim that has to keep the results of steps is an update instead.
+    /// takeover. A claim that must keep the results of steps is an update instead.
     async fn claim(&self, request: &ClaimRequest) -> ClaimAnswer {
         if request.steps == ClaimedSteps::Continue {
             return self.continue_record(request).await;
@@ -335,8 +335,8 @@ impl Store for DynamoDbStore {
         self.record_result(request).await
     }
 
-    /// Deletes the record if this claim still holds it. If the record has to stay for the results
-    /// of its steps, only the lease is ended.
+    /// Deletes the record if this claim still holds it. If the record must stay for the results of
+    /// its steps, only the lease is ended.
     async fn release(&self, request: &ReleaseRequest) -> ReleaseAnswer {
         if request.keeps_record {
             return self.end_lease(request).await;

@@ -32,13 +32,13 @@ pub enum ResultFormat {
     /// A string with JSON text.
     #[default]
     Json,
-    /// A map, a list, a string, a number, a boolean or null, as the result's JSON is. Numbers keep
-    /// their exact value, but DynamoDB trims their zeros.
+    /// A map, a list, a string, a number, a boolean or null, matching the result's JSON. Numbers
+    /// keep their exact value, but DynamoDB trims their zeros.
     ///
     /// The result is still stored as JSON text if DynamoDB can't hold it natively (a number with
     /// more than 38 digits, 32 levels of nesting, more than 256 KiB, or more than fits in a
-    /// record). The same goes for a string that would be read back as another value, such as `null`
-    /// or `{}`.
+    /// record). The same applies to a string that would be read back as a different value, such as
+    /// `null` or `{}`.
     Native,
 }
 

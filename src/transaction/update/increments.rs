@@ -22,13 +22,13 @@ impl Update {
     ///
     /// `attribute` is the name of a top-level attribute. It may contain any character, so
     /// `stats.views` is one name and not a path. Two increments of one attribute add up. Wrap a
-    /// decimal type or an integer of 128 bits in [`Number`](crate::Number).
+    /// decimal type or a 128-bit integer in [`Number`](crate::Number).
     ///
     /// With [`group`](crate::SqsService::group) and on streams, several messages share one
     /// transaction. If their updates of an item have only increments and no condition, the crate
     /// writes the item once, with the exact sum. The table's stream then shows one change for all
-    /// these messages. If you need a change for each message, use [`add`](Self::add). The manual has
-    /// more in `docs/contention.md`.
+    /// these messages. If you need a change for each message, use [`add`](Self::add). The manual
+    /// has more in `docs/contention.md`.
     pub fn increment(mut self, attribute: impl AsRef<str>, amount: impl Serialize) -> Self {
         // The errors leave out the attribute's name, because it often comes from the message.
         let fault = match to_value(amount) {

@@ -41,7 +41,7 @@ use super::write::Write;
 /// ```
 ///
 /// The clauses are DynamoDB's [expressions]. You can call each method several times to add more
-/// clauses, and all conditions have to hold.
+/// clauses, and all conditions must hold.
 ///
 /// - **Write attribute names as they are.** The crate replaces each name with a placeholder, so
 ///   reserved words such as `status`, `data` and `items.size` work. You need a [placeholder of your
@@ -49,8 +49,8 @@ use super::write::Write;
 ///   `order-total`. In a condition, you also need one for an attribute named `and`, `or`, `not`,
 ///   `in` or `between`.
 /// - **Write every value as a placeholder,** such as `:n`, and define it with
-///   [`value`](Self::value). A bare word names an attribute, so the crate
-///   [refuses](Self::when) a condition such as `status <> paid`.
+///   [`value`](Self::value). A bare word names an attribute, so the crate [rejects](Self::when) a
+///   condition such as `status <> paid`.
 ///
 /// If a condition fails, nothing is written and the message fails, unless the transaction has an
 /// [alternative](crate::Transaction::or_else), or the update is a [version
@@ -154,10 +154,10 @@ impl Update {
     /// the item as it is before the update.
     ///
     /// A condition that tests an attribute against a bare word, such as `status <> paid`, fails the
-    /// message. That applies to the right of `=` and `<>`, in the list of an `IN`, and to the second
-    /// operand of `contains` and `begins_with`. For a [value](Self::value), write `:paid`. For another
-    /// attribute, write a [name](Self::name) such as `#other`. An ordering such as `used < quota` can
-    /// name both attributes directly.
+    /// message. That applies to the right of `=` and `<>`, in the list of an `IN`, and to the
+    /// second operand of `contains` and `begins_with`. For a [value](Self::value), write `:paid`.
+    /// For another attribute, write a [name](Self::name) such as `#other`. An ordering comparison
+    /// such as `used < quota` can name both attributes directly.
     pub fn when(mut self, condition: impl Into<String>) -> Self {
         self.conditions.push(condition.into());
         self
@@ -254,7 +254,7 @@ impl Update {
     }
 
     /// Makes the condition an optimistic lock: if the condition is false, another writer has
-    /// changed what the handler has read, and the handler runs again.
+    /// changed what the handler read, and the handler runs again.
     ///
     /// ```
     /// let write = lambda_idempotency::Update::of("carts")
