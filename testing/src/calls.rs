@@ -14,10 +14,10 @@ const SLOW_REPLY: Duration = Duration::from_millis(100);
 /// Counts the calls that your handler makes to another service. Get it from
 /// [`Sandbox::fake`](crate::Sandbox::fake).
 ///
-/// With [`under_every_fault`](crate::Sandbox::under_every_fault), the kit also crashes the function
-/// before and after each recorded call. To crash between two calls to a fake of your own, record a
-/// call between them, such as `record("mark", key)`. For a service that accepts idempotency keys,
-/// prefer [`Provider`](crate::Provider), whose calls can also fail.
+/// With [`under_every_fault`](crate::Sandbox::under_every_fault), the test kit also crashes the
+/// function before and after each recorded call. To crash between two calls to a fake of your own,
+/// record a call between them, such as `record("mark", key)`. For a service that accepts
+/// idempotency keys, prefer [`Provider`](crate::Provider), whose calls can also fail.
 ///
 /// ```
 /// use lambda_idempotency_testing::Calls;
@@ -65,7 +65,7 @@ impl Calls {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a call of this name, with its idempotency key.
+    /// Records a call with this name, with its idempotency key.
     pub fn record(&self, name: impl Into<String>, key: impl Into<String>) {
         let call = Call {
             name: name.into(),
@@ -82,12 +82,12 @@ impl Calls {
         }
     }
 
-    /// Waits as if the service were slow to reply, so that the other handlers get a turn.
+    /// Waits as if the service were slow to reply, so that the other handlers can run.
     ///
-    /// Handlers take turns only where they wait. So await this method in your fake: before the
+    /// Handlers interleave only where they wait. So await this method in your fake: before the
     /// effect of a call that changes something, and after a call that only reads has chosen its
-    /// answer. Otherwise a handler that looks for a charge before it charges will pass although it
-    /// has a race, because no other handler gets a turn between its lookup and its charge.
+    /// answer. Otherwise a handler that looks for a charge before it charges will pass despite its
+    /// race condition, because no other handler runs between its lookup and its charge.
     ///
     /// The wait ends when the other handlers have sent their requests to DynamoDB. All handlers
     /// that wait for a slow reply continue at the same time.
@@ -116,13 +116,13 @@ impl Calls {
         Err(io::ErrorKind::TimedOut.into())
     }
 
-    /// Returns the number of calls with this name. At a service that ignores idempotency keys, each
-    /// of them would take effect.
+    /// Returns the number of calls with this name. With a service that ignores idempotency keys,
+    /// each of them would take effect.
     pub fn count(&self, name: &str) -> usize {
         self.keys_for(name).len()
     }
 
-    /// Returns the number of different keys among the calls with this name. At a service that
+    /// Returns the number of distinct keys among the calls with this name. With a service that
     /// accepts idempotency keys, that many calls would take effect. Each call with a blank key
     /// counts separately.
     pub fn keys(&self, name: &str) -> usize {

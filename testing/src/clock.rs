@@ -21,13 +21,13 @@ const PATIENCE: Duration = Duration::from_millis(200);
 /// The time at which a clock starts by default: in September 2026.
 const START: Duration = Duration::from_secs(1_790_000_000);
 
-/// A clock that your test moves, so that the test never has to wait for a lease to end.
+/// A clock that your test advances, so that the test never has to wait for a lease to end.
 ///
 /// When the crate pauses before it retries a request, this clock jumps ahead instead of waiting.
 /// Clones show the same time.
 ///
 /// If an event or a stream record waits for the claim of another attempt, the clock jumps only once
-/// no attempt is running. If the test holds an attempt up, the waiting message soon fails as
+/// no attempt is running. If the test blocks an attempt, the waiting message soon fails with
 /// `in_progress`.
 ///
 /// ```
@@ -75,7 +75,7 @@ enum Pauses {
 }
 
 impl ManualClock {
-    /// Creates a clock that stands at a time in 2026.
+    /// Creates a clock that is set to a time in 2026.
     pub fn new() -> Self {
         Self(Arc::new(Mutex::new(State {
             now: UNIX_EPOCH + START,
@@ -90,8 +90,8 @@ impl ManualClock {
         })))
     }
 
-    /// Creates a clock that moves only when you move it. Pauses take real time and leave the clock
-    /// alone, which suits tests of races in which many attempts share one clock.
+    /// Creates a clock that moves only when you move it. Pauses take real time and do not move the
+    /// clock, which suits tests of race conditions in which many attempts share one clock.
     pub fn standing() -> Self {
         Self::new().with(Pauses::Real)
     }
@@ -112,8 +112,8 @@ impl ManualClock {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Moves the clock to the time at which the next sleeping task wakes up. Returns `false` if no
-    /// task is sleeping.
+    /// Advances the clock to the time at which the next sleeping task wakes up. Returns `false` if
+    /// no task is sleeping.
     pub fn advance_to_next(&self) -> bool {
         let next = self.state().sleepers.iter().map(|(until, _)| *until).min();
         if let Some(next) = next {
@@ -122,12 +122,12 @@ impl ManualClock {
         next.is_some()
     }
 
-    /// Moves the clock by this much.
+    /// Advances the clock by this duration.
     pub fn advance(&self, duration: Duration) {
         self.change(|now| now + duration);
     }
 
-    /// Moves the clock to this time.
+    /// Sets the clock to this time.
     pub fn set(&self, now: SystemTime) {
         self.state().was_set = true;
         self.move_to(now);
@@ -168,8 +168,8 @@ impl ManualClock {
         false
     }
 
-    /// Creates another clock that shows this one's time shifted, and that moves on its own from
-    /// then on.
+    /// Creates another clock that is offset from this one, and that is independent of it from then
+    /// on.
     #[must_use]
     pub fn skewed(&self, by_seconds: i64) -> Self {
         let other = Self::new().with(self.state().pauses);

@@ -24,7 +24,7 @@ static SERVERS: LazyLock<std::io::Result<Runtime>> = LazyLock::new(|| {
         .build()
 });
 
-/// A running embedded DynamoDB. It ends when the value is dropped.
+/// A running embedded DynamoDB. It stops when the value is dropped.
 #[derive(Debug)]
 pub struct Server {
     port: u16,
@@ -38,7 +38,7 @@ impl Server {
     ///
     /// # Errors
     ///
-    /// If no port of the loopback interface is free.
+    /// If no loopback port is free.
     pub fn in_memory() -> Result<Self, TestError> {
         Self::start(Database::memory().map_err(|error| error.to_string())?)
     }
@@ -47,7 +47,7 @@ impl Server {
     ///
     /// # Errors
     ///
-    /// If the file can't be opened as a database, or if no port of the loopback interface is free.
+    /// If the file can't be opened as a database, or if no loopback port is free.
     pub fn in_file(file: &Path) -> Result<Self, TestError> {
         // Use an absolute path, because SQLite gives a special meaning to some relative names, such
         // as `:memory:`.
@@ -82,7 +82,7 @@ impl Server {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    /// Lets the server finish its answers, so that a database file is complete.
+    /// Lets the server finish its responses, so that a database file is complete.
     pub async fn close(self) {
         drop(self.stop);
         let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.task).await;

@@ -42,12 +42,12 @@ impl Mode {
         }
     }
 
-    /// Returns the mode of this name.
+    /// Returns the mode with this name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|mode| mode.name() == name)
     }
 
-    /// Returns the moment at which a message claims its key, for
+    /// Returns the point at which a message claims its key, for
     /// [`IdempotencyBuilder::claim`](lambda_idempotency::IdempotencyBuilder::claim).
     pub fn claim(self) -> Claim {
         match self {

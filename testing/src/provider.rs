@@ -10,12 +10,13 @@ use crate::wire::{CallPoint, Event, Side, Wire};
 
 /// A fake of a service that accepts idempotency keys, such as a payment provider.
 ///
-/// Your test says what each call answers. Like a real provider, the fake keeps the first answer for
-/// each key, so a call that is repeated with the same key has no second effect. A real provider is
-/// less kind in other ways, which `docs/testing.md#the-fake-provider` lists.
+/// Your test specifies the answer to each call. Like a real provider, the fake keeps the first
+/// answer for each key, so a call that is repeated with the same key has no second effect. A real
+/// provider is less forgiving in other ways, which `docs/testing.md#the-fake-provider` lists.
 ///
 /// With [`under_every_fault`](Sandbox::under_every_fault), each call also fails before its effect,
-/// and times out after its effect. The kit also crashes the function before and after each call.
+/// and times out after its effect. The test kit also crashes the function before and after each
+/// call.
 ///
 /// ```
 /// use lambda_idempotency::{HandlerError, Key, Message};
@@ -84,18 +85,18 @@ impl Provider {
     /// and key has no effect, and returns the first answer. With an empty key, every call takes
     /// effect.
     ///
-    /// A refusal, such as a declined card, is an answer, too. Put the amount into the answer if
+    /// A rejection, such as a declined card, is an answer, too. Put the amount into the answer if
     /// you want to assert it.
     ///
     /// # Errors
     ///
     /// Only under every fault: the connection is refused before the effect, or the call times out
     /// after it. Each happens in one case to a single call, and in another case to all further
-    /// calls of this name in that delivery.
+    /// calls with this name in that delivery.
     ///
     /// # Panics
     ///
-    /// If an earlier call with this name and key had an answer of another type.
+    /// If an earlier call with this name and key had an answer of a different type.
     pub async fn call<A>(&self, name: &str, key: impl Into<String>, answer: A) -> io::Result<A>
     where
         A: Clone + Debug + Send + 'static,
@@ -137,7 +138,7 @@ impl Provider {
     ///
     /// # Panics
     ///
-    /// If an answer has another type than `A`.
+    /// If an answer is not of type `A`.
     #[track_caller]
     pub fn answers<A: Clone + 'static>(&self, name: &str) -> Vec<A> {
         let effects = self.effects();

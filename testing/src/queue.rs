@@ -13,10 +13,10 @@ use crate::{Deliveries, Sandbox, SqsMessage};
 /// An SQS queue, together with the event source mapping that delivers its messages to your
 /// function.
 ///
-/// A message that is not done is delivered again after its visibility timeout. After too many
-/// receives, it moves to the dead-letter queue. The messages of a [FIFO](SqsMessage::fifo) message
-/// group keep their order. With the feature `sqs-visibility`, your function can use the client from
-/// `Sandbox::sqs` to change a message's visibility timeout, or to send it to the dead-letter queue.
+/// A message that is not done is redelivered after its visibility timeout. After too many receives,
+/// it moves to the dead-letter queue (DLQ). The messages of a [FIFO](SqsMessage::fifo) message
+/// group keep their order. With the `sqs-visibility` feature, your function can use the client from
+/// `Sandbox::sqs` to change a message's visibility timeout, or to send it to the DLQ.
 ///
 /// ```
 /// # use lambda_idempotency::{HandlerError, Message, Outcome};
@@ -41,12 +41,11 @@ use crate::{Deliveries, Sandbox, SqsMessage};
 /// # Edge cases
 ///
 /// - All queues of a sandbox share one clock. When one queue advances the clock to wait for a
-///   retry, handlers that are running for another queue time out. So drain one queue after the
-///   other.
-/// - The kit's queues and streams accept your function's response even if it comes after the
+///   retry, handlers that are running for another queue time out. So drain one queue at a time.
+/// - The test kit's queues and streams accept your function's response even if it comes after the
 ///   function's timeout.
-/// - A message normally moves to the dead-letter queue right after its last failure, without
-///   waiting for its visibility timeout. The dead letter does not name its source queue.
+/// - A message normally moves to the DLQ right after its last failure, without waiting for its
+///   visibility timeout. The DLQ message does not name its source queue.
 /// - Messages in a queue never expire.
 #[derive(Clone, Debug)]
 #[must_use]
@@ -91,14 +90,13 @@ impl Queue {
         self
     }
 
-    /// Sets the largest number of messages in a batch. Default 10.
+    /// Sets the maximum number of messages in a batch. Default 10.
     pub fn batch_size(mut self, messages: usize) -> Self {
         self.batch_size = messages.max(1);
         self
     }
 
-    /// Sets the time for which a received message is hidden. Default: six times the function's
-    /// timeout.
+    /// Sets how long a received message is hidden. Default: six times the function's timeout.
     pub fn visibility_timeout(mut self, timeout: Duration) -> Self {
         self.visibility_timeout = Some(timeout);
         self
@@ -108,7 +106,7 @@ impl Queue {
     ///
     /// If you pass a message from this queue's [`dead_letters`](Self::dead_letters), it is redriven
     /// as by SQS: it gets a new message id and leaves the dead-letter queue. All other messages
-    /// keep their ids. To imitate a producer that sends a message again, use
+    /// keep their ids. To simulate a producer that resends a message, use
     /// [`sent_again`](SqsMessage::sent_again).
     pub fn send<'m>(&mut self, messages: impl IntoIterator<Item = &'m SqsMessage>) {
         let mut dead: HashSet<String> = self

@@ -10,7 +10,7 @@ use crate::delivery_tag::DeliveryTag;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reported {
-    /// The position of the message in its batch, from 0. Absent for a call of `run`.
+    /// The position of the message in its batch, starting at 0. `None` for a `run` call.
     pub position: Option<usize>,
     /// The message id.
     pub message_id: Option<String>,
@@ -26,10 +26,11 @@ pub struct Reported {
     pub result: Option<String>,
     /// The number of requests to DynamoDB.
     pub requests: u32,
-    /// The number of steps that made their call, only to find that another attempt had saved a
+    /// The number of steps that called their service, only to find that another attempt had saved a
     /// result for the same step in the meantime.
     pub repeated_calls: u32,
-    /// How often the message has run again in this delivery, because it had lost a race.
+    /// The number of reruns in this delivery, each after a write conflict (a failed optimistic
+    /// lock).
     pub reruns: u32,
     pub(crate) belongs_to_run: bool,
 }
@@ -68,12 +69,12 @@ impl From<&Report> for Reported {
 pub struct Reports(Arc<Mutex<Vec<(DeliveryTag, Reported)>>>);
 
 impl Reports {
-    /// Returns the number of reports since the last call of [`take`](Self::take).
+    /// Returns the number of reports since the last call to [`take`](Self::take).
     pub fn count(&self) -> usize {
         self.all().len()
     }
 
-    /// Takes the reports since the last call, in the order in which the messages ended.
+    /// Takes the reports since the last call, in the order in which the messages finished.
     pub fn take(&self) -> Vec<Reported> {
         self.all().drain(..).map(|(_, report)| report).collect()
     }

@@ -33,7 +33,7 @@ pub(crate) const FIRST_RECEIVED: &str = "ApproximateFirstReceiveTimestamp";
 /// An SQS message for a test. Create it with [`json()`] or [`text()`].
 ///
 /// Each message has its own id. If you deliver the same value twice, that is a redelivery by SQS.
-/// To imitate a producer that sends the message again, use [`sent_again`](Self::sent_again).
+/// To simulate a producer that resends the message, use [`sent_again`](Self::sent_again).
 ///
 /// A sandbox gives the message timestamps from its clock, unless you set them yourself. Outside a
 /// sandbox, the timestamps are fixed.
@@ -60,7 +60,7 @@ pub fn json(body: &(impl Serialize + ?Sized)) -> SqsMessage {
     }
 }
 
-/// Creates a message with this text as its body.
+/// Creates a message with this string as its body.
 pub fn text(body: impl Into<String>) -> SqsMessage {
     let record = json!({
         "messageId": next_id(),
@@ -134,8 +134,8 @@ impl SqsMessage {
     }
 
     /// Returns the [original message id](Delivery::identity). All copies of a message from an
-    /// outbox share this id, and a dead letter can carry it in an attribute. For any other message,
-    /// it is the same as the message id.
+    /// outbox share this id, and a message in the dead-letter queue can carry it in an attribute.
+    /// For any other message, it is the same as the message id.
     pub fn identity(&self) -> &str {
         let value = &self.record["messageAttributes"][Delivery::IDENTITY_ATTRIBUTE]["stringValue"];
         match value.as_str().and_then(|value| value.rsplit_once(':')) {
@@ -154,7 +154,8 @@ impl SqsMessage {
         self.record["body"].as_str().unwrap_or_default()
     }
 
-    /// Returns the value of a message attribute as text. A binary value is Base64, as in the event.
+    /// Returns the value of a message attribute as a string. A binary value is Base64, as in the
+    /// event.
     pub fn message_attribute(&self, name: &str) -> Option<&str> {
         let attribute = &self.record["messageAttributes"][name];
         attribute["stringValue"]
@@ -179,11 +180,11 @@ impl SqsMessage {
     /// # Edge cases
     ///
     /// An SNS or EventBridge envelope keeps its id, as it does when a topic delivers one
-    /// notification twice. If the publisher itself retries, the envelope gets a new id. To imitate
-    /// that, wrap the message again, and pass another id to [`sns`](Self::sns) or
+    /// notification twice. If the publisher itself retries, the envelope gets a new id. To simulate
+    /// that, wrap the message again, and pass a different id to [`sns`](Self::sns) or
     /// [`event_bridge`](Self::event_bridge).
     ///
-    /// The date in the kit's envelopes never changes.
+    /// The date in the test kit's envelopes never changes.
     pub fn sent_again(&self) -> Self {
         let copy = self.clone().with_id(next_id());
         let next = next_sequence();
@@ -253,7 +254,7 @@ impl SqsMessage {
         self
     }
 
-    /// Sets an attribute that SQS itself gives a message, such as `SentTimestamp`.
+    /// Sets an attribute that SQS itself adds to a message, such as `SentTimestamp`.
     pub fn system_attribute(mut self, name: &str, value: impl Into<Value>) -> Self {
         let had_clock_times = self.age.is_some();
         self.age.take_if(|_| [SENT, FIRST_RECEIVED].contains(&name));
@@ -326,7 +327,7 @@ impl SqsMessage {
 
     /// Wraps the body in the envelope that SNS adds when raw message delivery is off. `message_id`
     /// is the id of the notification. The message's attributes move into the envelope, so set them
-    /// before you call this method. The envelope has a fixed time.
+    /// before you call this method. The envelope has a fixed timestamp.
     pub fn sns(self, message_id: &str) -> Self {
         let mut body = json!({
             "Type": "Notification",
@@ -354,7 +355,7 @@ impl SqsMessage {
     }
 
     /// Wraps the body as the `detail` of an EventBridge event with this id. An event has no message
-    /// attributes, so they are dropped. The event has a fixed time.
+    /// attributes, so they are dropped. The event has a fixed timestamp.
     ///
     /// # Panics
     ///
@@ -427,11 +428,11 @@ pub fn event<'m>(messages: impl IntoIterator<Item = &'m SqsMessage>) -> Value {
     json!({ "Records": records })
 }
 
-/// Returns the batch of these records, each a JSON value or its text.
+/// Returns a batch of these records, each a JSON value or a string that contains JSON.
 ///
 /// # Panics
 ///
-/// If a text is not JSON.
+/// If a string is not valid JSON.
 pub fn batch(records: impl IntoIterator<Item = impl ToString>) -> SqsBatch {
     let records = records.into_iter().map(|record| record.to_string());
     let records: Vec<String> = records.collect();

@@ -9,10 +9,10 @@ use crate::key::Key;
 use crate::message::{Delivery, Source as _, SourceKind};
 use crate::protocol::record_id::{RecordKey, whole_key};
 
-/// Says where an event's idempotency key comes from. Pass it to
+/// Specifies where an event's idempotency key comes from. Pass it to
 /// [`EventService::key`](crate::EventService::key).
 ///
-/// The default is the id that the source has given to the event, which is the same in every
+/// The default is the id that the source assigned to the event, which is the same in every
 /// delivery:
 ///
 /// | event from | default key |
@@ -33,7 +33,7 @@ use crate::protocol::record_id::{RecordKey, whole_key};
 /// # Ok::<(), lambda_idempotency::Error>(())
 /// ```
 ///
-/// The id has to name one event, and not an item that changes: see `docs/keys.md`.
+/// The id must identify one event, not an item that changes: see `docs/keys.md`.
 ///
 /// [`key_by`]: crate::EventService::key_by
 #[derive(Clone, Default)]
@@ -52,8 +52,9 @@ enum KeyKind {
 impl EventKey {
     /// Uses the default key, which for a pipe from SQS is the `eventSourceARN` with the `messageId`.
     ///
-    /// With steps, such a pipe has to choose its key, because a redrive by SQS gives a message a new
-    /// id. Choose this one if the function is already deployed, or receives from an outbox.
+    /// If you use steps with such a pipe, you must choose a key, because an SQS redrive gives a
+    /// message a new id. Choose this one if the function is already deployed, or receives messages
+    /// from an outbox.
     pub fn message_id() -> Self {
         Self::default()
     }
@@ -69,8 +70,8 @@ impl EventKey {
         Self(KeyKind::Shared(Key::sns_message_id()))
     }
 
-    /// Uses the bucket, the object's key and the `sequencer` of an S3 notification. S3 gives a new
-    /// sequencer to each write and each deletion of an object.
+    /// Uses the bucket, the object's key and the `sequencer` of an S3 notification. S3 assigns a
+    /// new sequencer to each write and each deletion of an object.
     ///
     /// Other kinds of notification, such as that of a restored object, [have no sequencer of their
     /// own][structure]. For those, the event's name and time are part of the key, too. A
@@ -81,14 +82,14 @@ impl EventKey {
         Self(KeyKind::S3Object)
     }
 
-    /// Uses the string, number or boolean that a JSON pointer such as `/order/id` finds in the
-    /// event's [body](Event::body), as [`Key::body`](crate::Key::body) does for SQS. The body is
-    /// the `detail` of an EventBridge event, or the `Message` of an SNS notification, even if you
-    /// have your own decoder.
+    /// Uses the string, number or boolean at a JSON pointer such as `/order/id` in the event's
+    /// [body](Event::body), as [`Key::body`](crate::Key::body) does for SQS. The body is the
+    /// `detail` of an EventBridge event, or the `Message` of an SNS notification, even if you have
+    /// your own decoder.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the string is not a JSON
     /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`.
     pub fn body(pointer: &str) -> Result<Self, Error> {
         Key::body(pointer).map(|key| Self(KeyKind::Shared(key)))

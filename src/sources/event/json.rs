@@ -9,8 +9,8 @@ use crate::json::{Raw, RawBuf};
 
 /// The JSON text of an event, or of the function's response.
 ///
-/// [`EventService`](super::EventService) gets the event in this form from `lambda_runtime`, and
-/// returns its response in this form. In a test, create it from text:
+/// [`EventService`](super::EventService) receives the event in this form from `lambda_runtime`, and
+/// returns its response in this form. In a test, create it from a string:
 ///
 /// ```
 /// use lambda_idempotency::EventJson;
@@ -26,7 +26,7 @@ use crate::json::{Raw, RawBuf};
 pub struct EventJson(RawBuf);
 
 impl EventJson {
-    /// Returns the text.
+    /// Returns the JSON text.
     pub fn as_str(&self) -> &str {
         self.raw().get()
     }

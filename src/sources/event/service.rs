@@ -35,12 +35,12 @@ impl Idempotency {
     /// `lambda_runtime::run_concurrent`. Use it if SNS, EventBridge, S3, a pipe or your own code
     /// invokes the function without a queue.
     ///
-    /// If a completed event is delivered again, nothing is written, and the function responds
-    /// with the stored result. If the handler fails, the invocation fails, so that Lambda [tries
-    /// again][retries].
+    /// If a completed event is delivered again, nothing is written, and the function responds with
+    /// the stored result. If the handler fails, the invocation fails, so that Lambda
+    /// [retries it][retries].
     ///
-    /// [`Event`] says which part of the event becomes the message's body, and [`EventKey`] says
-    /// what the default key is. The manual has more in `docs/events.md`.
+    /// [`Event`] explains which part of the event becomes the message's body, and [`EventKey`]
+    /// lists the default keys. For details, see `docs/events.md`.
     ///
     /// ```no_run
     /// # use lambda_idempotency::{Event, HandlerError, Idempotency, Message, Transaction};
@@ -56,7 +56,7 @@ impl Idempotency {
     /// # If you add a queue later
     ///
     /// During the switch, an event can arrive once directly and once through the queue. The crate
-    /// recognizes the duplicate only if both ways use the same key. If you have used the default
+    /// recognizes the duplicate only if both paths use the same key. If you have used the default
     /// key, give the SQS service these settings:
     ///
     /// | Source | Envelope | Key |
@@ -79,7 +79,7 @@ impl Idempotency {
 
     /// Works like [`event`](Self::event), but with your own decoder. Use it for an SNS message that
     /// is not JSON, or to read parts of the event that are outside its body, such as `detail-type`.
-    /// [`Event::json`] has the whole event. See `docs/events.md#several-types-of-events`.
+    /// [`Event::json`] returns the whole event. See `docs/events.md#several-types-of-events`.
     ///
     /// ```
     /// # use lambda_idempotency::{Event, HandlerError, Idempotency, Message};
@@ -92,7 +92,7 @@ impl Idempotency {
     /// ```
     ///
     /// [`EventKey::body`] and the pointers of fingerprints still read only the event's
-    /// [body](Event::body), whatever your decoder reads. To put another field into the key, use
+    /// [body](Event::body), whatever your decoder reads. To include another field in the key, use
     /// [`key_by`](EventService::key_by).
     pub fn event_with<B, H>(
         &self,
@@ -138,8 +138,8 @@ fn decode_event<B: for<'de> Deserialize<'de>>(event: &Event) -> Result<Decoded<'
     decode_body(&event.delivery).map_err(|error| event.explain_body(error))
 }
 
-/// A `tower` service that runs your handler for an event. [`Idempotency::event`] creates it, and
-/// has an example.
+/// A `tower` service that runs your handler for an event. See [`Idempotency::event`], which creates
+/// it, for an example.
 ///
 /// The function responds with the result of the handler's transaction, or with `null` if the
 /// transaction has no result. SNS and S3 put their event into a list named `Records`, which in
@@ -150,9 +150,9 @@ fn decode_event<B: for<'de> Deserialize<'de>>(event: &Event) -> Result<Decoded<'
 ///
 /// If you take the key from the body, the crate compares an event with the first event that had its
 /// key. If they differ, nothing is written, and the event fails with `payload_mismatch`. AWS's ids
-/// and times never count. `docs/events.md#if-a-key-comes-again-with-another-payload` says what is
-/// compared for each source, and what a pipe does with such a record. To compare less, call
-/// [`fingerprint_except`](Self::fingerprint_except).
+/// and timestamps are never compared. `docs/events.md#if-a-key-comes-again-with-another-payload`
+/// explains what is compared for each source, and what a pipe does with such a record. To compare
+/// less, call [`fingerprint_except`](Self::fingerprint_except).
 pub struct EventService<B> {
     processor: Processor<EventAdapter<B>>,
     invoker: Invoker,
@@ -162,8 +162,8 @@ pub struct EventService<B> {
 }
 
 impl<B> EventService<B> {
-    /// Sets where the idempotency key comes from. The default is [the id that the source has given
-    /// to the event](EventKey).
+    /// Sets where the idempotency key comes from. The default is
+    /// [the id that the source assigned to the event](EventKey).
     ///
     /// ```
     /// # use lambda_idempotency::{Error, EventKey, EventService};
@@ -202,9 +202,9 @@ impl<B> EventService<B> {
         self
     }
 
-    /// Leaves a field out when the crate [compares](Self#if-a-key-comes-with-another-payload) two
-    /// events with the same key. Call it once for each field that may differ between the copies of an
-    /// event, such as a timestamp. An event may lack the field.
+    /// Excludes a field when the crate [compares](Self#if-a-key-comes-with-another-payload) two
+    /// events with the same key. Call it once for each field that may differ between the copies of
+    /// an event, such as a timestamp. An event may lack the field.
     ///
     /// ```
     /// # use lambda_idempotency::{Error, EventService};
@@ -213,42 +213,44 @@ impl<B> EventService<B> {
     /// # Ok(()) }
     /// ```
     ///
-    /// The pointer starts at the event's [body](Event::body). If a pipe's record still has the
-    /// producer's message as text, it starts at that message, inside any Base64 or SNS notification.
+    /// The pointer starts at the event's [body](Event::body). If a pipe's record still contains the
+    /// producer's message as a string, the pointer starts at that message, inside any Base64 or SNS
+    /// notification.
     ///
     /// This method, [`fingerprint_body`](Self::fingerprint_body),
     /// [`fingerprint_at`](Self::fingerprint_at) and
-    /// [`without_fingerprint`](Self::without_fingerprint) replace each other, so the last call counts.
-    /// [`SqsService::fingerprint_except`](crate::SqsService::fingerprint_except) has more on pointers.
+    /// [`without_fingerprint`](Self::without_fingerprint) override each other, so the last call
+    /// wins. [`SqsService::fingerprint_except`](crate::SqsService::fingerprint_except) explains
+    /// pointers in detail.
     ///
     /// # Errors
     ///
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer does not start
-    /// with `/`, or has a wrong escape.
+    /// with `/`, or has an invalid escape sequence.
     ///
     /// # Edge cases
     ///
-    /// With a key from the producer and a retention below 14 days, nothing would be compared, so the
-    /// service refuses each event, unless it keeps no records. A pipe from a stream or a broker
-    /// compares with any retention.
+    /// With a key from the producer and a retention below 14 days, nothing would be compared, so
+    /// the service rejects every event, unless it keeps no records. A pipe from a stream or a
+    /// broker compares payloads regardless of the retention.
     pub fn fingerprint_except(mut self, pointer: &str) -> Result<Self, Error> {
         self.processor.adapter.comparison.exclude_field(pointer)?;
         Ok(self)
     }
 
-    /// Compares only keys. **An event with a completed key is then a duplicate, whatever its body
-    /// says.** Use it if any of the events with one key will do.
+    /// Compares only keys. **An event with a completed key is then a duplicate, regardless of its
+    /// body.** Use it if events with the same key are interchangeable.
     #[must_use]
     pub fn without_fingerprint(mut self) -> Self {
         self.processor.adapter.comparison = Comparison::Off;
         self
     }
 
-    /// Compares the whole [body](Event::body) of events with the same key, and not only the fields
-    /// that your handler's type reads. Use it if the handler also reads the raw body.
+    /// Compares the whole [body](Event::body) of events with the same key, not only the fields that
+    /// your handler's type reads. Use it if the handler also reads the raw body.
     ///
-    /// The `detail-type` is not compared. In a pipe, what an enrichment has added counts, and a
-    /// mismatch fails the record even if that blocks a stream.
+    /// The `detail-type` is not compared. In a pipe, data that an enrichment has added is compared,
+    /// and a mismatch fails the record even if that blocks a stream.
     #[must_use]
     pub fn fingerprint_body(mut self) -> Self {
         self.processor.adapter.comparison = Comparison::Chosen(ChosenPart::Body);
@@ -256,7 +258,7 @@ impl<B> EventService<B> {
     }
 
     /// Works like [`fingerprint_body`](Self::fingerprint_body), but compares only the value at this
-    /// JSON pointer. Call it once for each field that has to stay the same. An event that lacks the
+    /// JSON pointer. Call it once for each field that must stay the same. An event that lacks the
     /// field fails.
     ///
     /// ```
@@ -266,18 +268,18 @@ impl<B> EventService<B> {
     /// # Ok(()) }
     /// ```
     ///
-    /// In a [pipe](Self::pipe), the pointer starts at the record. It does not find the fields that the
-    /// source sets, such as `sequenceNumber`, headers or the partition key.
+    /// In a [pipe](Self::pipe), the pointer starts at the record. It cannot select the fields that
+    /// the source sets, such as `sequenceNumber`, headers or the partition key.
     ///
-    /// If a record from SQS still has its `receiptHandle`, the pointer starts at the body of the SQS
-    /// message instead, and also finds the fields that an enrichment has added to the record. If the
-    /// body and the enrichment both have a `price`, the enrichment's value is at `/+price`. If an
-    /// enrichment has added fields and the body is not a JSON object, that body is available only as
-    /// text, at `/body`.
+    /// If a record from SQS still has its `receiptHandle`, the pointer starts at the body of the
+    /// SQS message instead, and can also select the fields that an enrichment has added to the
+    /// record. If the body and the enrichment both have a `price`, the enrichment's value is at
+    /// `/+price`. If an enrichment has added fields and the body is not a JSON object, that body is
+    /// available only as a string, at `/body`.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the string is not a JSON
     /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`.
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
         self.processor.adapter.comparison.add_field(pointer)?;
@@ -287,10 +289,10 @@ impl<B> EventService<B> {
     /// Accepts the arrays of records with which [EventBridge Pipes][pipes] invokes a function. Your
     /// handler runs for each record, and gets the whole record as its body.
     ///
-    /// The response lists the records that were not completed, so that the pipe sends only those
-    /// again. Up to ten records from a standard queue run at the same time. Records from a stream
-    /// or from one FIFO message group run one after another, and stop at the first failure. The
-    /// manual has more in `docs/events.md`.
+    /// The partial batch response lists the records that were not completed, so that the pipe
+    /// retries only those. Up to ten records from a standard queue run concurrently. Records from a
+    /// stream or from one FIFO message group run sequentially, and stop at the first failure. For
+    /// details, see `docs/events.md`.
     ///
     /// Do not use this for the arrays of the Custom Event Bus: see `docs/events.md#the-custom-event-bus`.
     ///
@@ -303,11 +305,11 @@ impl<B> EventService<B> {
     ///
     /// # Edge cases
     ///
-    /// - If the pipe reads changes of this consumer's own idempotency records, it causes an endless
-    ///   loop, so give it a filter that leaves them out. The crate refuses those changes, but cannot
-    ///   recognize them if you have renamed the attribute `claim_token`.
-    /// - With the default key, steps notice a changed payload only if an input transformer or an
-    ///   enrichment has kept the record's `body` or `data` as text, or its field `dynamodb`.
+    /// - If the pipe reads changes of this consumer's own idempotency records, it causes an
+    ///   infinite loop, so add a filter that excludes them. The crate rejects those changes, but
+    ///   cannot recognize them if you have renamed the attribute `claim_token`.
+    /// - With the default key, steps detect a changed payload only if an input transformer or an
+    ///   enrichment has kept the record's `body` or `data` as a string, or its field `dynamodb`.
     ///
     /// [pipes]: https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-pipes-batching-concurrency.html
     #[must_use]

@@ -33,8 +33,8 @@ use crate::sources::sqs::record::SqsRecord;
 /// fields at its top level, or next to `Sns` in an SNS record, those fields are not part of the
 /// body.
 ///
-/// The crate reads the time of sending only from an SQS message that a pipe delivers. Other events
-/// have no [`Origin::sent_at`], and their reports have no [`age`](crate::Report::age).
+/// The crate reads the send time only from an SQS message that a pipe delivers. Other events have
+/// no [`Origin::sent_at`], and their reports have no [`age`](crate::Report::age).
 #[derive(Clone)]
 pub struct Event {
     pub(super) sender: Sender,
@@ -117,7 +117,7 @@ impl<'a> Header<'a> {
 }
 
 impl Event {
-    /// Returns the body as text, before it is decoded into your handler's type.
+    /// Returns the body as a string, before it is decoded into your handler's type.
     pub fn body(&self) -> &str {
         self.delivery.body()
     }

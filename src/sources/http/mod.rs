@@ -1,8 +1,8 @@
-//! Protects HTTP requests that have an `Idempotency-Key` header. However often a client retries,
-//! your writes are applied once and the client gets the same reply.
+//! Makes HTTP requests with an `Idempotency-Key` header idempotent. No matter how often a client
+//! retries, your writes are applied once and the client gets the same reply.
 //!
 //! [`Idempotency::http`](crate::Idempotency::http) turns your handler into a `tower` service for
-//! `lambda_http`, axum and other servers. The manual has more in `docs/http.md`.
+//! `lambda_http`, axum and other servers. For details, see `docs/http.md`.
 
 mod adapter;
 mod binding;

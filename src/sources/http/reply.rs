@@ -60,7 +60,7 @@ pub(super) const KEPT_HEADERS: [HeaderName; 6] = [
 /// To set headers, build an `http::Response` whose body is text or bytes, and convert it with
 /// `Reply::from`. `Debug` prints only the status.
 ///
-/// The stored reply has to fit into a DynamoDB item of 400 KB, after it has been escaped as JSON or
+/// The stored reply must fit in a DynamoDB item of 400 KB, after it has been escaped as JSON or
 /// encoded as Base64.
 ///
 /// If the body is not UTF-8, the crate marks it as binary, so that `lambda_http` does not treat it
@@ -275,8 +275,8 @@ struct ToStore<'a> {
 }
 
 impl Serialize for Reply {
-    /// Writes `statusCode`, `headers`, `body` and `isBase64Encoded`, as API Gateway takes them from
-    /// a function.
+    /// Writes `statusCode`, `headers`, `body` and `isBase64Encoded`, in the format that API Gateway
+    /// expects from a function.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let names = self.headers.keys();
         let headers = names.map(|name| (name.as_str(), self.joined_values(name)));
@@ -331,7 +331,7 @@ impl fmt::Display for Reply {
 /// You can return a reply as an error. The client gets the reply, but the crate does not store it.
 impl StdError for Reply {}
 
-/// A value that an HTTP handler can answer with: a [`Reply`], or `()` for 204 No Content.
+/// A value that an HTTP handler can respond with: a [`Reply`], or `()` for 204 No Content.
 #[diagnostic::on_unimplemented(
     message = "a handler can't answer an HTTP request with `{Self}`",
     label = "return `()` or a `Reply`",

@@ -88,7 +88,7 @@ impl<T> HttpService<T> {
 }
 
 impl<T: Send + 'static> HttpService<T> {
-    /// Answers one request. Use it in tests, and in servers that are not built on `tower`.
+    /// Handles one request. Use it in tests, and in servers that are not built on `tower`.
     ///
     /// ```
     /// # use lambda_idempotency::http::HttpService;

@@ -15,9 +15,9 @@ use crate::protocol::record::FencingToken;
 
 /// Tells the crate which client sent a request, so that each client has its own idempotency keys.
 ///
-/// Clients choose their keys, so two clients can happen to choose the same one. With a scope, these
-/// count as two different keys, and no client gets another client's reply. If the scope finds no
-/// client in a request that needs a key, the request gets 401 and does not run.
+/// Clients choose their keys, so two clients might choose the same one. With a scope, these count
+/// as two different keys, and no client gets another client's reply. If the scope finds no client
+/// in a request that needs a key, the request gets 401 and does not run.
 ///
 /// ```
 /// use lambda_idempotency::http::Scope;
@@ -28,7 +28,8 @@ use crate::protocol::record::FencingToken;
 /// ```
 ///
 /// A scope does not replace authorization: requests with an unprotected method, such as `GET`, run
-/// even if they show no client. All such requests count as one client for a `run` in the handler. The idempotency table holds only a hash of the client's id.
+/// even if they identify no client. All such requests count as one client for a `run` call in the
+/// handler. The idempotency table holds only a hash of the client's id.
 #[derive(Clone)]
 pub struct Scope(Rule);
 
@@ -46,8 +47,8 @@ type ScopeFunction = dyn Fn(&Parts) -> Option<String> + Send + Sync;
 
 impl Scope {
     /// Treats all requests as coming from one client. Choose it only if a single party sends all
-    /// requests, such as the provider of a webhook, or if no reply contains anything private.
-    /// For a webhook, **check the provider's signature:** see `docs/http.md#receive-a-webhook`.
+    /// requests, such as a webhook provider, or if no reply contains anything private. For a
+    /// webhook, **check the provider's signature:** see `docs/http.md#receive-a-webhook`.
     ///
     /// If you combine this scope with `key_at` or `key_by`, you must also call
     /// [`fingerprint_at`](super::HttpService::fingerprint_at) or
@@ -70,13 +71,13 @@ impl Scope {
     /// - Two sessions of an IAM role may be two people, or one client with renewed credentials. The
     ///   crate cannot tell which, so the sessions share their keys, and a session that repeats
     ///   another session's request gets 403. A step reserves the key for its session and body
-    ///   before it makes its call. A `downstream_key` that you use outside a step has no such
-    ///   protection, and is the same for all sessions.
-    /// - If many callers have one fixed session name, they count as one client. That happens, for
+    ///   before it calls the other service. A `downstream_key` that you use outside a step has no
+    ///   such protection, and is the same for all sessions.
+    /// - If many callers share a fixed session name, they count as one client. That happens, for
     ///   example, if Lambda@Edge signs the requests of its viewers.
     /// - On a function URL, all callers that come through a Cognito identity pool or CloudFront's
-    ///   origin access control share one session. To keep their replies private, the crate answers
-    ///   their retries with 403. Identify these clients with [`from_fn`](Self::from_fn).
+    ///   origin access control share one session. To keep their replies private, the crate responds
+    ///   to their retries with 403. Identify these clients with [`from_fn`](Self::from_fn).
     pub fn authorizer() -> Self {
         Self(Rule::Authorizer)
     }
@@ -94,7 +95,7 @@ impl Scope {
     /// name, as with IAM Identity Center.
     ///
     /// A retry under a different session name runs again. If you switch from `authorizer` to this
-    /// scope, so does a role's retry of a request from before the switch.
+    /// scope, a role's retry of a request from before the switch also runs again.
     pub fn iam_session() -> Self {
         Self(Rule::IamSession)
     }
@@ -126,8 +127,9 @@ impl Scope {
     }
 
     /// Identifies the client with your own function, which returns the client's id. If it returns
-    /// `None`, a blank string, or a text for a missing id such as `null`, a protected request gets 401.
-    /// The function is called for every request, also for a `GET`. `docs/keys.md#if-a-message-has-no-key` lists those texts.
+    /// `None`, a blank string, or a placeholder for a missing id such as `null`, a protected
+    /// request gets 401. `docs/keys.md#if-a-message-has-no-key` lists those placeholders. The
+    /// function is called for every request, even a `GET`.
     ///
     /// ```
     /// use lambda_idempotency::http::Scope;

@@ -29,16 +29,16 @@ const MAX_BODY_BYTES: usize = 6 * 1024 * 1024;
 impl Idempotency {
     /// Turns a handler of HTTP requests with a JSON body into a `tower` service, for
     /// `lambda_http::run`, axum and other servers. Call [`scope`](HttpWithoutScope::scope) on the
-    /// result to say how the crate tells your clients apart.
+    /// result to specify how the crate identifies your clients.
     ///
-    /// A `POST` or `PATCH` request needs the header `Idempotency-Key`. If your handler returns
+    /// A `POST` or `PATCH` request needs the `Idempotency-Key` header. If your handler returns
     /// `Ok`, the crate stores the reply together with your writes. A retry with the same key then
     /// gets that reply, and the handler does not run. If the handler returns `Err` or a reply with
     /// a 5xx status, no reply is stored, and a retry runs the handler again. To choose what the
     /// client sees in that case, return a [`Reply`](super::Reply) as the error.
     ///
     /// A `PUT` or `DELETE` request is protected in the same way if it has that header. All other
-    /// requests run every time, without protection. The manual has more in `docs/http.md`.
+    /// requests run every time, without protection. For details, see `docs/http.md`.
     ///
     /// ```no_run
     /// use http::StatusCode;
@@ -57,10 +57,10 @@ impl Idempotency {
     ///
     /// # Edge cases
     ///
-    /// Suppose that your handler calls [`run`](Self::run), and rejects the request with `Err` after
-    /// that `run` has completed. The work of the `run` stays in effect, and the log has only a
-    /// warning, and not an error as after a step. So ask the provider what has happened before you
-    /// reject the request.
+    /// If your handler rejects the request with `Err` after a [`run`](Self::run) call has
+    /// completed, the work of that call stays in effect. The crate logs only a warning, not an
+    /// error as it does after a step. So ask the provider what happened before you reject the
+    /// request.
     pub fn http<T, H>(&self, handler: H) -> HttpWithoutScope<T>
     where
         T: for<'de> Deserialize<'de> + Send + 'static,
@@ -80,8 +80,8 @@ impl Idempotency {
     /// Works like [`http`](Self::http), but with your own decoder. Use it if the body is not JSON,
     /// or to check a webhook's signature against the raw body.
     ///
-    /// If the decoder returns an error, the client gets 400 with the text of that error. To choose
-    /// another response, return a [`Reply`](super::Reply) as the error.
+    /// If the decoder returns an error, the client gets 400 with that error's message. To send a
+    /// different response, return a [`Reply`](super::Reply) as the error.
     ///
     /// ```
     /// # use lambda_idempotency::http::{HttpRequest, Scope};
@@ -131,7 +131,7 @@ pub struct HttpWithoutScope<T> {
 }
 
 impl<T> HttpWithoutScope<T> {
-    /// Sets how the crate finds out which client sent a request, and returns the service. Each
+    /// Sets how the crate determines which client sent a request, and returns the service. Each
     /// client has its own idempotency keys.
     pub fn scope(self, scope: Scope) -> HttpService<T> {
         HttpService {
@@ -145,11 +145,11 @@ impl<T> HttpWithoutScope<T> {
     }
 }
 
-/// A `tower` service that runs your HTTP handler. [`Idempotency::http`] creates it, and has an
-/// example.
+/// A `tower` service that runs your HTTP handler. See [`Idempotency::http`], which creates it, for
+/// an example.
 ///
 /// Each request runs in its own Tokio task, so that it finishes even if the client disconnects.
-/// Your handler therefore cannot see task-local values. Let your layers pass values in the
+/// Your handler therefore cannot see task-local values. Have your layers pass values in the
 /// request's extensions instead.
 ///
 /// # Edge cases
@@ -179,13 +179,13 @@ impl<T> HttpService<T> {
     /// ```
     ///
     /// A retry with a different body gets 422. If the provider changes a field with each retry,
-    /// such as a count of deliveries, compare only the stable fields with
+    /// such as a delivery count, compare only the stable fields with
     /// [`fingerprint_at`](Self::fingerprint_at).
     ///
     /// In this header, as in `Idempotency-Key`, a key has 1 to 255 printable ASCII characters. It
-    /// may stand in double quotes, and has to if it contains a comma. A request that has the header
-    /// twice gets 400. Behind a REST API or a load balancer, the crate sees only the last value, and
-    /// uses that value as the key.
+    /// may be enclosed in double quotes, and must be if it contains a comma. A request that has the
+    /// header twice gets 400. Behind a REST API or a load balancer, the crate sees only the last
+    /// value, and uses that value as the key.
     ///
     /// # Errors
     ///
@@ -214,7 +214,7 @@ impl<T> HttpService<T> {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the string is not a JSON
     /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`.
     pub fn key_at(mut self, pointer: &str) -> Result<Self, Error> {
         self.adapter.key = KeyLocation::Body(parse(pointer)?);
@@ -223,7 +223,7 @@ impl<T> HttpService<T> {
 
     /// Computes the key from the request and its decoded body. If your function returns an empty
     /// string, the request has no key. Requests with the same key are compared as with
-    /// [`key_at`](Self::key_at), so with [`Scope::anonymous`] you must say what to compare.
+    /// [`key_at`](Self::key_at), so with [`Scope::anonymous`] you must specify what to compare.
     ///
     /// ```
     /// # use lambda_idempotency::http::{HttpRequest, HttpService};
@@ -236,11 +236,11 @@ impl<T> HttpService<T> {
     ///
     /// # Edge cases
     ///
-    /// With the feature `powertools`, your function can return the key of a record that is shared
-    /// with Powertools for AWS Lambda. The key has to be the value that the Powertools function
-    /// selects. The id of such a record contains no scope, so that value should have the client,
-    /// the method and the path. Otherwise an unrelated request with
-    /// the same key gets 403, 422, or the reply that Powertools has stored.
+    /// With the `powertools` feature, your function can return the key of a record that is shared
+    /// with Powertools for AWS Lambda. The key must be the value that the Powertools function
+    /// selects. The id of such a record contains no scope, so that value should include the client,
+    /// the method and the path. Otherwise an unrelated request with the same key gets 403, 422, or
+    /// the reply that Powertools has stored.
     #[must_use]
     pub fn key_by(
         mut self,
@@ -260,9 +260,9 @@ impl<T> HttpService<T> {
 
     /// Requires a key for `PUT` and `DELETE`, as for `POST` and `PATCH`.
     ///
-    /// By default, a `PUT` or `DELETE` is protected only if it has the key's header. So you also need
+    /// By default, a `PUT` or `DELETE` is protected only if it has the key header. So you also need
     /// this setting to protect these methods with [`key_at`](Self::key_at) or
-    /// [`key_by`](Self::key_by). That key has to be new for each operation, so do not use the id of
+    /// [`key_by`](Self::key_by). That key must be new for each operation, so do not use the id of
     /// the resource.
     #[must_use]
     pub fn protect_put_and_delete(mut self) -> Self {
@@ -270,15 +270,16 @@ impl<T> HttpService<T> {
         self
     }
 
-    /// Sets whether a request is compared with the first request that used its key. If their query or
-    /// body differ, the later request gets 422 and has no effect. A request with another
+    /// Sets whether a request is compared with the first request that used its key. If their query
+    /// or body differ, the later request gets 422 and has no effect. A request with a different
     /// [`route`](Self::route) is a separate operation, and is never compared.
     ///
-    /// Requests are compared by default, except that a webhook has no default. A webhook is a service
-    /// with [`Scope::anonymous`] and either [`key_at`](Self::key_at) or [`key_by`](Self::key_by).
-    /// Until you call this method or [`fingerprint_at`](Self::fingerprint_at), it answers each
-    /// protected request that has a key with 500. Pass `true` if the provider's retries are
-    /// identical. See `docs/http.md#if-an-event-comes-again-with-another-body`.
+    /// Requests are compared by default, except that a webhook has no default. A webhook is a
+    /// service with [`Scope::anonymous`] and either [`key_at`](Self::key_at) or
+    /// [`key_by`](Self::key_by). Until you call this method or
+    /// [`fingerprint_at`](Self::fingerprint_at), it responds to each protected request that has a
+    /// key with 500. Pass `true` if the provider's retries are identical. See
+    /// `docs/http.md#if-an-event-comes-again-with-another-body`.
     ///
     /// Pass `false` for a webhook that sends forms and changes them with each retry, because
     /// [`fingerprint_at`](Self::fingerprint_at) can read only JSON. Do this only if the same id
@@ -292,10 +293,10 @@ impl<T> HttpService<T> {
     /// # }
     /// ```
     ///
-    /// The comparison ignores white space and the order of fields in a body that parses as JSON,
-    /// whatever its content type is. It also ignores the boundary of a multipart body, if the content
-    /// type spells `multipart/` and `boundary=` in lower case. The parameters of a query may come in
-    /// any order, but the values of a repeated parameter have to keep their order.
+    /// The comparison ignores whitespace and the order of fields in a body that parses as JSON,
+    /// regardless of its content type. It also ignores the boundary of a multipart body, if the
+    /// content type spells `multipart/` and `boundary=` in lowercase. Query parameters may appear
+    /// in any order, but the values of a repeated parameter must keep their order.
     #[must_use]
     #[doc(alias = "payload_validation")]
     pub fn compare_requests(mut self, compare: bool) -> Self {
@@ -303,11 +304,11 @@ impl<T> HttpService<T> {
         self
     }
 
-    /// Compares only this part of the JSON body when a key is used again. The query and all other
-    /// fields may then change between retries, even after a step has run. So name every field that
-    /// a step depends on. A request that lacks this part gets 400, so for a webhook, choose a part
-    /// that every event has, pings too. Before you add this call to a deployed function, read
-    /// `docs/changing.md#change-the-fingerprint`.
+    /// Compares only this part of the JSON body when a key is reused. The query and all other
+    /// fields may then change between retries, even after a step has run. So include every field
+    /// that a step depends on. A request that lacks this part gets 400, so for a webhook, choose a
+    /// part that every event has, including pings. Before you add this call to a deployed function,
+    /// read `docs/changing.md#change-the-fingerprint`.
     ///
     /// ```
     /// # use lambda_idempotency::{Error, http::HttpService};
@@ -318,7 +319,7 @@ impl<T> HttpService<T> {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the string is not a JSON
     /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`.
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
         ChosenPart::add(&mut self.adapter.fingerprint_at, pointer)?;
@@ -365,8 +366,8 @@ impl<T> HttpService<T> {
     /// # }
     /// ```
     ///
-    /// The route is a part of the stored key. If a deployment changes the route of a request, a
-    /// retry of an earlier request runs again.
+    /// The route is part of the stored key. If a deployment changes the route of a request, a retry
+    /// of an earlier request runs again.
     ///
     /// Do not begin with `parts.uri.path()`, and do not return a template such as `/orders/{id}`:
     /// see `docs/http.md#if-one-operation-has-several-paths`.
@@ -374,9 +375,9 @@ impl<T> HttpService<T> {
     /// # Edge cases
     ///
     /// - With an HTTP API, the default route and the example remove the stage from the start of the
-    ///   path, so do not name a stage like the first segment of one of your paths. A bare `/prod`
-    ///   stays as it is, and is a different route than `/`. In payload format 1.0, neither removes
-    ///   the stage, so your function has to.
+    ///   path, so do not give a stage the same name as the first segment of one of your paths. A
+    ///   bare `/prod` stays as it is, and is a different route from `/`. In payload format 1.0,
+    ///   neither removes the stage, so your function must remove it.
     /// - Outside Lambda, a router can remove a prefix before the crate sees the path: see
     ///   `docs/http.md#if-one-service-is-mounted-under-several-prefixes`.
     #[must_use]
@@ -388,7 +389,7 @@ impl<T> HttpService<T> {
         self
     }
 
-    /// Stores one more header with the reply, so that retries get it, too.
+    /// Stores an additional header with the reply, so that retries get it, too.
     ///
     /// The first response always has all of your headers. By default, a retry gets only
     /// `content-type`, `content-encoding`, `content-language`, `location`, `etag` and
@@ -421,8 +422,8 @@ impl<T> HttpService<T> {
         Ok(self)
     }
 
-    /// Sets the largest size of a request's body, in bytes. A larger request gets 413. The default
-    /// is 6 MiB, which is the limit of a Lambda invocation.
+    /// Sets the maximum size of a request body, in bytes. A larger request gets 413. The default is
+    /// 6 MiB, which is the limit of a Lambda invocation.
     ///
     /// To compare a JSON body that consists of many small values, the crate can need over 20 times
     /// the body's size in memory.
@@ -433,7 +434,7 @@ impl<T> HttpService<T> {
     }
 
     /// Sets the URL of a page that explains your rules for idempotency keys to your clients. Error
-    /// responses about a key link to that page, in their field `type` and in the header `Link`. The
+    /// responses about a key link to that page, in their `type` field and in the `Link` header. The
     /// default is the IETF draft of the `Idempotency-Key` header.
     ///
     /// ```

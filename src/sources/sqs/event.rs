@@ -24,10 +24,10 @@ use crate::sources::batch::{Lane, LaneEffect, LaneState, Slots, run_lanes};
 /// Up to this many records, lazy parsing saves no memory.
 const MAX_EAGER_BATCH: usize = 10;
 
-/// A batch of SQS records as Lambda delivers it, each still unread.
+/// A batch of SQS records as Lambda delivers it, with each record still unparsed.
 ///
-/// [`SqsService`](super::SqsService) takes it from `lambda_runtime`. In a test, make it from JSON
-/// or from an `SqsEvent`:
+/// [`SqsService`](super::SqsService) receives it from `lambda_runtime`. In a test, create it from
+/// JSON or from an `SqsEvent`:
 ///
 /// ```
 /// use lambda_idempotency::SqsBatch;

@@ -29,7 +29,7 @@ const MAX_CONCURRENT_READS: usize = 10;
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Preview {
-    /// The position of the message in the batch, from 0.
+    /// The position of the message in the batch, starting at 0.
     pub position: usize,
     /// The id of the message's idempotency record. `None` if the message has no usable key, or
     /// needs none.
@@ -47,22 +47,22 @@ pub struct Preview {
     /// Whether a stream record with this key was parked. The record is then
     /// completed, although the work was not done.
     pub is_parked: bool,
-    /// Whether the record has expired, but is completed or holds results of steps. A delivery would
+    /// Whether the record has expired, but is completed or holds step results. A delivery would
     /// repeat that work.
     pub repeats_work: bool,
-    /// Whether the record is completed, is not parked, and is not known to belong to another
+    /// Whether the record is completed, is not parked, and is not known to belong to a different
     /// payload or consumer. The record may have expired.
     pub is_done: bool,
-    /// The record's fingerprint, if it was made with other settings and could not be compared. A
-    /// function with those settings may reject the message as a payload mismatch.
+    /// The record's fingerprint, if it was computed with different settings and could not be
+    /// compared. A function with those settings may reject the message as a payload mismatch.
     #[doc(hidden)]
     pub uncompared: Option<Fingerprint>,
     /// Whether a handler with steps has completed the record for a different payload. A delivery
     /// does not compare these payloads, so it would count as a duplicate.
     pub is_done_with_another_payload: bool,
-    /// Whether the record is unfinished, has not expired, and was claimed for another payload. The
-    /// message with that payload may still be retried. Whichever message completes first can make
-    /// the other a duplicate.
+    /// Whether the record is unfinished, has not expired, and was claimed for a different payload.
+    /// The message with that payload may still be retried. Whichever message completes first can
+    /// make the other a duplicate.
     pub is_begun_with_another_payload: bool,
     /// The message's idempotency record, if the table has a readable one. It may have expired.
     #[doc(hidden)]
@@ -74,7 +74,7 @@ pub struct Preview {
     /// Whether the record has the fingerprint that a delivery of this message would store.
     #[doc(hidden)]
     pub has_same_fingerprint: bool,
-    /// The `detail-type` of the EventBridge envelope that was taken off the message.
+    /// The `detail-type` of the EventBridge envelope that was removed from the message.
     #[doc(hidden)]
     pub detail_type: Option<String>,
     /// The message without its envelope, if it has a key.
@@ -96,15 +96,15 @@ enum Receiver {
 pub enum Forecast {
     /// The handler would run, because no record exists or a new attempt may claim it.
     Run,
-    /// It would be acknowledged without running, because the message is done.
+    /// The message would be acknowledged without running, because it is already done.
     ///
-    /// Check [`Preview::is_parked`] before you delete the message: under a parked key, a delivery
+    /// Check [`Preview::is_parked`] before you delete the message: if its key is parked, a delivery
     /// fails instead.
     Duplicate,
-    /// The message would come back, because another attempt holds the key until this time. `None`
+    /// The message would be retried, because another attempt holds the key until this time. `None`
     /// means until the record expires.
     InProgress(Option<SystemTime>),
-    /// It would be acknowledged by your [`skip_if`](SqsService::skip_if) rule.
+    /// The message would be acknowledged by your [`skip_if`](SqsService::skip_if) rule.
     Skip,
     /// The message would fail with this error before the handler runs.
     Fail(Error),
@@ -114,12 +114,12 @@ impl<B: Send + 'static> SqsService<B> {
     /// Predicts what the next delivery of each message would do, with the settings of this service.
     /// It reads each record once, and changes nothing.
     ///
-    /// Use it in a tool that shows the messages of a dead-letter queue before a redrive. The
-    /// answer is a forecast: an attempt that runs meanwhile can change it.
+    /// Use it in a tool that shows the messages of a dead-letter queue before a redrive. The result
+    /// is a forecast: an attempt that runs in the meantime can change it.
     ///
     /// # Errors
     ///
-    /// - [`ErrorKind::Event`](crate::ErrorKind::Event) if it is not a batch of SQS records.
+    /// - [`ErrorKind::Event`](crate::ErrorKind::Event) if the input is not a batch of SQS records.
     /// - [`ErrorKind::Store`](crate::ErrorKind::Store) if a record can't be read from the store.
     ///
     /// ```
@@ -136,13 +136,13 @@ impl<B: Send + 'static> SqsService<B> {
         self.preview_for(Receiver::ThisService, batch.into()).await
     }
 
-    /// Does the same as [`preview`](Self::preview) for the command, which does not know the type of
-    /// the function's handler. If a record has the default fingerprint, a message counts as the same
+    /// Works like [`preview`](Self::preview), but for the CLI, which does not know the type of the
+    /// function's handler. If a record has the default fingerprint, a message counts as the same
     /// only if its body has the same bytes. Other records are compared as this service would.
     ///
     /// # Errors
     ///
-    /// Those of `preview`.
+    /// The same as for `preview`.
     #[doc(hidden)]
     pub async fn preview_for_any_type(&self, batch: SqsBatch) -> Result<Vec<Preview>, Error> {
         self.preview_for(Receiver::AnyType, batch).await

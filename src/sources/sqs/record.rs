@@ -139,7 +139,7 @@ impl Delivery {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Decode`](crate::ErrorKind::Decode), where the record would fail in a batch.
+    /// [`ErrorKind::Decode`](crate::ErrorKind::Decode) if the record would fail in a batch.
     ///
     /// ```
     /// use lambda_idempotency::Delivery;

@@ -48,18 +48,20 @@ impl Idempotency {
     ///
     /// Your project needs two settings:
     ///
-    /// - Give the event source mapping [`FunctionResponseTypes:
-    ///   [ReportBatchItemFailures]`][partial], so that Lambda keeps the messages that fail. Then put
-    ///   the queue's ARN into the environment variable `QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES`. A
-    ///   deployed function refuses every batch from a queue that is not named there.
+    /// - Give the event source mapping
+    ///   [`FunctionResponseTypes: [ReportBatchItemFailures]`][partial], so that Lambda reads the
+    ///   partial batch response and keeps failed messages. Then add the queue's ARN to the
+    ///   environment variable `QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES`. A deployed function rejects
+    ///   every batch from a queue that is not listed there.
     /// - Set `panic = "unwind"` in `[profile.release]`, so that a panic fails only its own message.
-    ///   `cargo lambda` otherwise builds releases that abort, and the whole batch then comes back.
+    ///   `cargo lambda` otherwise builds releases that abort, and SQS then redelivers the whole
+    ///   batch.
     ///
     /// # Edge cases
     ///
-    /// `serde_json` would fill a struct from a JSON array, taking the elements as the fields in
-    /// their order. The crate rejects such a body, but can't see an array inside
-    /// `#[serde(flatten)]`, or inside an enum that is untagged or internally tagged.
+    /// `serde_json` would fill a struct from a JSON array, assigning the elements to the fields in
+    /// order. The crate rejects such a body, but can't detect an array inside `#[serde(flatten)]`,
+    /// or inside an enum that is untagged or internally tagged.
     ///
     /// [partial]: https://docs.aws.amazon.com/lambda/latest/dg/services-sqs-errorhandling.html
     pub fn sqs<B, H>(&self, handler: H) -> SqsService<B>
@@ -70,7 +72,7 @@ impl Idempotency {
         self.sqs_service(Arc::new(decode_body), handler)
     }
 
-    /// Does the same as [`sqs`](Self::sqs) with your own decoder, for bodies that are not JSON.
+    /// Works like [`sqs`](Self::sqs), but with your own decoder, for bodies that are not JSON.
     ///
     /// [`Key::body`] and [`fingerprint_at`](SqsService::fingerprint_at) read the body as JSON,
     /// whatever your decoder returns. For another format, use [`key_by`](SqsService::key_by). The crate
@@ -89,7 +91,7 @@ impl Idempotency {
     ///
     /// # Edge cases
     ///
-    /// Your decoder does not get the checks of [`sqs`](Self::sqs). For example, a decoder that
+    /// The checks of [`sqs`](Self::sqs) do not apply to your decoder. For example, a decoder that
     /// calls `serde_json::from_str` fills a struct from a JSON array.
     pub fn sqs_with<B, H>(
         &self,
@@ -127,10 +129,10 @@ impl Idempotency {
     }
 }
 
-/// Your handler of SQS messages, wrapped as a `tower` service for `lambda_runtime`.
+/// Your SQS handler, wrapped as a `tower` service for `lambda_runtime`.
 ///
-/// [`Idempotency::sqs`] creates it. Each message of a batch succeeds or fails on its own, and the
-/// response tells Lambda which messages have to come back.
+/// [`Idempotency::sqs`] creates it. Each message of a batch succeeds or fails independently, and
+/// the partial batch response tells Lambda which messages to retry.
 ///
 /// ```
 /// # use lambda_idempotency::Key;
@@ -150,12 +152,12 @@ pub struct SqsService<B> {
 }
 
 impl<B> SqsService<B> {
-    /// Sets where a message's key comes from. The default is [`Key::message_id`], but a service with
-    /// steps or an envelope has to choose its key.
+    /// Sets where a message's key comes from. The default is [`Key::message_id`], but you must
+    /// choose a key if the service uses steps or an envelope.
     ///
-    /// If the key comes from your producer, a later message with that key and another body fails as
-    /// `payload_mismatch`. Only the fields that your handler's type reads are compared: see
-    /// `docs/keys.md#if-the-body-changes`.
+    /// If the key comes from your producer, a later message with that key and a different body
+    /// fails with `payload_mismatch`. Only the fields that your handler's type reads are compared:
+    /// see `docs/keys.md#if-the-body-changes`.
     ///
     /// ```
     /// # use lambda_idempotency::Key;
@@ -204,7 +206,7 @@ impl<B> SqsService<B> {
         self
     }
 
-    /// Leaves a field out when the crate compares two messages with the same key. Call it once for
+    /// Excludes a field when the crate compares two messages with the same key. Call it once for
     /// each field that may differ between the copies of a message, such as a timestamp. A message
     /// may lack the field.
     ///
@@ -222,43 +224,44 @@ impl<B> SqsService<B> {
     ///
     /// This method, [`fingerprint_body`](Self::fingerprint_body),
     /// [`fingerprint_at`](Self::fingerprint_at) and
-    /// [`without_fingerprint`](Self::without_fingerprint) replace each other, so the last call counts.
-    /// **If your deployed function calls `fingerprint_body` or `fingerprint_at`, its existing records
-    /// are no longer compared after the switch:** see `docs/changing.md#change-the-fingerprint`.
+    /// [`without_fingerprint`](Self::without_fingerprint) override each other, so the last call
+    /// wins. **If your deployed function calls `fingerprint_body` or `fingerprint_at`, its existing
+    /// records are no longer compared after the switch:** see
+    /// `docs/changing.md#change-the-fingerprint`.
     ///
     /// # Errors
     ///
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer does not start
-    /// with `/`, or has a wrong escape.
+    /// with `/`, or has an invalid escape sequence.
     ///
     /// # Edge cases
     ///
     /// The method changes the default comparison, and does not turn it on. That comparison is off
-    /// for a key from AWS, for a pointer to S3, and with `Claim::ByVersion`. AWS's ids never come with
-    /// two bodies, and each copy of a payload in S3 has another pointer. In a field that is compared,
-    /// `null` differs from a missing value.
+    /// for a key from AWS, for a pointer to S3, and with `Claim::ByVersion`. AWS never reuses an id
+    /// for a different body, and each copy of a payload in S3 has a different pointer. In a field
+    /// that is compared, `null` differs from a missing value.
     ///
     /// A retention below 14 days also turns the default comparison off. If you call this method
-    /// with such a retention and a key from the producer, the service refuses each batch, unless it
-    /// keeps no records.
+    /// with such a retention and a key from the producer, the service rejects every batch, unless
+    /// it keeps no records.
     pub fn fingerprint_except(mut self, pointer: &str) -> Result<Self, Error> {
         self.processor.adapter.comparison.exclude_field(pointer)?;
         Ok(self)
     }
 
-    /// Compares only keys. **A message with a completed key is then deleted as a duplicate, whatever
-    /// its body says.** Use it if any of the messages with one key will do.
+    /// Compares only keys. **A message with a completed key is then deleted as a duplicate,
+    /// regardless of its body.** Use it if messages with the same key are interchangeable.
     #[must_use]
     pub fn without_fingerprint(mut self) -> Self {
         self.processor.adapter.comparison = Comparison::Off;
         self
     }
 
-    /// Compares the whole body of messages with the same key, and not only the fields that your
+    /// Compares the whole body of messages with the same key, not only the fields that your
     /// handler's type reads. Use it if the handler also reads the raw body.
     ///
-    /// The envelope is not compared, and neither is its `detail-type`. In JSON, the order of fields,
-    /// white space and the spelling of numbers don't count.
+    /// The envelope is not compared, and neither is its `detail-type`. In JSON, field order,
+    /// whitespace and number formatting are ignored.
     ///
     /// ```
     /// # fn set(service: lambda_idempotency::SqsService<serde_json::Value>)
@@ -269,8 +272,8 @@ impl<B> SqsService<B> {
     ///
     /// # Edge cases
     ///
-    /// Nothing is compared if the record has no fingerprint, or if its fingerprint was made with
-    /// another pointer, another [`envelope`](Self::envelope) or another tool.
+    /// Nothing is compared if the record has no fingerprint, or if its fingerprint was computed
+    /// with a different pointer, [`envelope`](Self::envelope) or tool.
     #[must_use]
     #[doc(alias = "payload_validation")]
     pub fn fingerprint_body(mut self) -> Self {
@@ -279,8 +282,8 @@ impl<B> SqsService<B> {
     }
 
     /// Works like [`fingerprint_body`](Self::fingerprint_body), but compares only the value at this
-    /// JSON pointer. Call it once for each field that has to stay the same. A message that lacks
-    /// the field fails.
+    /// JSON pointer. Call it once for each field that must stay the same. A message that lacks the
+    /// field fails.
     ///
     /// ```
     /// # fn set(service: lambda_idempotency::SqsService<serde_json::Value>)
@@ -292,17 +295,16 @@ impl<B> SqsService<B> {
     /// # Errors
     ///
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the pointer is neither
-    /// empty nor starts with `/`, or has a wrong escape.
+    /// empty nor starts with `/`, or has an invalid escape sequence.
     #[doc(alias = "payload_validation")]
     pub fn fingerprint_at(mut self, pointer: &str) -> Result<Self, Error> {
         self.processor.adapter.comparison.add_field(pointer)?;
         Ok(self)
     }
 
-    /// Unwraps each body from the envelope that SNS or EventBridge has put around it. By default,
-    /// the body is used as it is.
+    /// Unwraps each body from its SNS or EventBridge envelope. By default, the body is used as is.
     ///
-    /// With an envelope, you have to choose a [`key`](Self::key), unless you use
+    /// With an envelope, you must choose a [`key`](Self::key), unless you use
     /// [`Claim::ByVersion`](crate::Claim::ByVersion). See
     /// `docs/keys.md#messages-from-sns-and-eventbridge`.
     #[must_use]
@@ -314,7 +316,7 @@ impl<B> SqsService<B> {
     /// Sets how many messages of one batch run at once. The default is 10, and the minimum is 1.
     ///
     /// The messages run concurrently in one task, not in parallel. For a FIFO queue, this is the
-    /// number of message groups, because the messages of one group run one after another.
+    /// number of message groups, because the messages of one group run sequentially.
     ///
     /// ```
     /// # fn set(service: lambda_idempotency::SqsService<serde_json::Value>)
@@ -338,8 +340,9 @@ impl<B> SqsService<B> {
     /// of 20.
     ///
     /// `linger` is the longest time that a finished message waits for others to join its
-    /// transaction, and 20 ms is a good choice. Combined claims need two more [IAM
-    /// actions](crate::DynamoDbStore::GROUP_IAM_ACTIONS). The manual has more in `docs/cost.md#lower-the-cost`.
+    /// transaction, and 20 ms is a good choice. Combined claims need two more
+    /// [IAM actions](crate::DynamoDbStore::GROUP_IAM_ACTIONS). For details, see
+    /// `docs/cost.md#lower-the-cost`.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -358,14 +361,15 @@ impl<B> SqsService<B> {
     /// [`max_retry_time`](crate::IdempotencyBuilder::max_retry_time).
     ///
     /// A transaction holds at most 100 actions and 4 MB, and each message takes one action for its
-    /// record. Raise [`concurrency`](Self::concurrency) to get more messages into one transaction.
+    /// record. Increase [`concurrency`](Self::concurrency) to fit more messages into one
+    /// transaction.
     #[must_use]
     pub fn group(mut self, linger: Duration) -> Self {
         self.linger = Some(linger);
         self
     }
 
-    /// Lets your function decide when a failed message comes back, and sends permanent failures
+    /// Lets your function decide when SQS redelivers a failed message, and sends permanent failures
     /// straight to the dead-letter queue. By default, the queue's visibility timeout and
     /// `maxReceiveCount` decide. [`SqsRetries`] has an example.
     #[cfg(feature = "sqs-visibility")]
@@ -375,11 +379,11 @@ impl<B> SqsService<B> {
         self
     }
 
-    /// Deletes the messages that this rule selects, such as S3's test event, without running the
+    /// Deletes the messages that match this rule, such as S3's test event, without running the
     /// handler. Their outcome is `skipped`.
     ///
     /// The rule sees the body without its envelope. If you add several rules, a message is skipped
-    /// if any of them selects it.
+    /// if any of them matches it.
     ///
     /// ```
     /// # use lambda_idempotency::{Delivery, HandlerError, Idempotency, Message};
@@ -394,7 +398,7 @@ impl<B> SqsService<B> {
     /// # }
     /// ```
     ///
-    /// **A rule has to give the same answer at every delivery,** so it must not depend on the
+    /// **A rule must return the same result for every delivery,** so it must not depend on the
     /// message's age or receive count. The rule runs before the record is read. It could therefore
     /// delete a message whose earlier delivery has charged a card, but has not saved the order.
     #[must_use]
@@ -429,13 +433,13 @@ impl<B: Send + 'static> SqsService<B> {
     /// # Errors
     ///
     /// [`ErrorKind::Event`](crate::ErrorKind::Event) if the event is not a batch of SQS messages,
-    /// or if an unfinished message has no id by which it could be reported to Lambda. The whole
-    /// batch then comes back, and its completed messages are duplicates.
+    /// or if an unfinished message has no id by which it could be reported to Lambda. SQS then
+    /// redelivers the whole batch, and its completed messages are duplicates.
     ///
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if a deployed function gets a
     /// batch from a queue whose ARN is not in `QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES`. No handler
-    /// runs, and the whole batch comes back. A test needs no such variable, and neither do records
-    /// without an `eventSourceARN`.
+    /// runs, and SQS redelivers the whole batch. A test needs no such variable, and neither do
+    /// records without an `eventSourceARN`.
     ///
     /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the service has a
     /// fingerprint and uses [`Claim::ByVersion`](crate::Claim::ByVersion). In the other modes, also

@@ -10,7 +10,7 @@ use crate::error::{Error, ErrorKind};
 use crate::json::{self, Raw};
 use crate::transaction::decode::decode;
 
-/// A change of an item, with the item before and after it.
+/// A change to an item, with the item before and after the change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change<T> {
     /// A new item.
@@ -23,8 +23,8 @@ pub enum Change<T> {
         new: T,
     },
     /// An item that was deleted, by a request or because it had
-    /// [expired](super::DynamoDbRecord::is_expiry). A deletion does not raise the item's version,
-    /// so guard every change with the sequence number instead: see
+    /// [expired](super::DynamoDbRecord::is_expiry). A deletion does not increment the item's
+    /// version, so guard every change with the sequence number instead: see
     /// `docs/by-version.md#copy-a-table-from-its-stream`.
     Remove(T),
 }
@@ -48,7 +48,7 @@ impl<T: DeserializeOwned> Change<T> {
     /// # Errors
     ///
     /// [`ErrorKind::Decode`] if the payload has neither an old nor a new image, or if an image does
-    /// not fit the type `T`.
+    /// not match the type `T`.
     pub fn from_parked(payload: &str) -> Result<Self, Error> {
         let [old, new] = parked_images(payload)?;
         let item = |text: Option<&str>, name| text.map(|text| image(Some(text), name)).transpose();

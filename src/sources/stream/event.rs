@@ -11,8 +11,8 @@ use crate::json::{Raw, RawBuf};
 
 /// The JSON of a stream's batch, before the crate has parsed it.
 ///
-/// [`StreamService`](super::StreamService) gets it from `lambda_runtime`. In a test, create it from
-/// JSON:
+/// [`StreamService`](super::StreamService) receives it from `lambda_runtime`. In a test, create it
+/// from JSON:
 ///
 /// ```
 /// use lambda_idempotency::stream::StreamEvent;

@@ -76,8 +76,8 @@ impl Idempotency {
     /// [`original_servers`](StreamService::original_servers).
     ///
     /// Within a partition, records with the same Kafka key run in order, and so do all records
-    /// without a Kafka key. If the topic has tombstones (records whose value is null), let your
-    /// handler take an `Option`. The manual has more in `docs/streams.md`.
+    /// without a Kafka key. If the topic has tombstones (records whose value is null), have your
+    /// handler take an `Option`. For details, see `docs/streams.md`.
     ///
     /// ```no_run
     /// use lambda_idempotency::stream::KafkaRecord;
@@ -102,13 +102,13 @@ impl Idempotency {
     /// # Edge cases
     ///
     /// - A tombstone has no body from which `key_by` could take a key. Have the producer give every
-    ///   record, tombstones too, its own id in a header, and read it with
-    ///   [`kafka_with`](Self::kafka_with). The Kafka key would drop a second deletion. If you ignore
-    ///   tombstones, give them a constant key. If you can't change the producer, keep the default
-    ///   key, and accept that its repeats take effect.
+    ///   record, including tombstones, its own id in a header, and read it with
+    ///   [`kafka_with`](Self::kafka_with). Using the Kafka key would drop a second deletion. If you
+    ///   ignore tombstones, give them a constant key. If you can't change the producer, keep the
+    ///   default key, and accept that the producer's duplicates take effect.
     /// - If you change the format in which Lambda delivers values from a schema registry, a
     ///   completed record that is delivered again fails with `payload_mismatch`, and is not parked.
-    ///   Move the mapping past that record.
+    ///   Move the event source mapping past that record.
     pub fn kafka<B, H>(&self, handler: H) -> StreamService<B, KafkaRecord>
     where
         B: for<'de> Deserialize<'de> + Send + 'static,
@@ -156,8 +156,8 @@ impl<B> StreamService<B, KafkaRecord> {
     /// bootstrap servers of the function's first event source mapping, in any order. **Never change
     /// this value,** even when those servers are gone.
     ///
-    /// A service that needs default keys refuses each batch of such a cluster until you set this. See
-    /// `docs/streams.md#self-managed-clusters`.
+    /// A service that needs default keys rejects every batch from such a cluster until you set
+    /// this. See `docs/streams.md#self-managed-clusters`.
     ///
     /// ```
     /// # use lambda_idempotency::stream::{KafkaRecord, StreamService};
@@ -202,7 +202,7 @@ impl KafkaRecord {
         self.topic.as_deref()
     }
 
-    /// Returns the number of the partition.
+    /// Returns the partition number.
     pub fn partition(&self) -> Option<u32> {
         self.partition
     }
@@ -229,7 +229,7 @@ impl KafkaRecord {
         self.value.as_deref().map(Vec::as_slice)
     }
 
-    /// Returns the last header of this name.
+    /// Returns the last header with this name.
     pub fn header(&self, name: &str) -> Option<&[u8]> {
         let mut headers = self.headers.iter().rev();
         let (_, value) = headers.find(|(found, _)| found == name)?;

@@ -78,7 +78,7 @@ impl Idempotency {
     /// Each stream record takes effect once, and records with the same partition key run in order.
     /// The default key consists of the stream, the shard and the sequence number. If your producer
     /// can send the same data twice, take the key from the body with
-    /// [`key_by`](StreamService::key_by). The manual has more in `docs/streams.md`.
+    /// [`key_by`](StreamService::key_by). For details, see `docs/streams.md`.
     ///
     /// ```no_run
     /// use lambda_idempotency::stream::KinesisRecord;
@@ -98,9 +98,9 @@ impl Idempotency {
     /// # Aggregates
     ///
     /// The Kinesis Producer Library can pack many records into one *aggregate*. The crate unpacks
-    /// it, and runs your handler for each part. The parts of a batch run in portions of 10,000, and
-    /// each portion waits for the one before. If the MD5 checksum of an aggregate is wrong, the crate
-    /// passes the data to the decoder as one record.
+    /// it, and runs your handler for each part. The parts of a batch run in chunks of 10,000, and
+    /// each chunk waits for the previous one. If the MD5 checksum of an aggregate is wrong, the
+    /// crate passes the data to the decoder as one record.
     ///
     /// Aggregates need `key_by`: see `docs/streams.md#choose-a-key`. A part's default key consists of
     /// the aggregate's id and the part's position in it, so it changes if the producer library sends
@@ -108,10 +108,10 @@ impl Idempotency {
     ///
     /// # Edge cases
     ///
-    /// With enhanced fan-out, Lambda can unpack an aggregate itself, and all parts then have the same
-    /// sequence number. Without `key_by`, such parts fail, and equal parts can be mistaken for
-    /// duplicates. Turn enhanced fan-out on or off only when the function has caught up with the
-    /// stream. Otherwise completed or parked records that are delivered again may run.
+    /// With enhanced fan-out, Lambda can unpack an aggregate itself, and all parts then have the
+    /// same sequence number. Without `key_by`, such parts fail, and identical parts can be mistaken
+    /// for duplicates. Turn enhanced fan-out on or off only when the function has caught up with
+    /// the stream. Otherwise completed or parked records that are delivered again may run.
     pub fn kinesis<B, H>(&self, handler: H) -> StreamService<B, KinesisRecord>
     where
         B: for<'de> Deserialize<'de> + Send + 'static,
@@ -173,7 +173,7 @@ impl KinesisRecord {
         &self.data
     }
 
-    /// Returns the partition key. For a part of an aggregate, it is the part's own.
+    /// Returns the partition key. For a part of an aggregate, this is the part's own key.
     pub fn partition_key(&self) -> Option<&str> {
         self.partition_key.as_deref()
     }

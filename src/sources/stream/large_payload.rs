@@ -77,12 +77,12 @@ fn raw_bytes(value: &AttributeValue) -> Option<&[u8]> {
     }
 }
 
-/// Returns an item of the parking table with its whole `payload`. Call it before you reprocess the
-/// item.
+/// Returns an item of the parking table with its complete `payload`. Call it before you reprocess
+/// the item.
 ///
-/// A payload above 350 KiB is stored in further items of that table, whose ids the parked item lists
-/// in `payload_parts`. This function reads them with `GetItem`. It returns any other parked item as
-/// it is, without a request.
+/// A payload above 350 KiB is stored in additional items in that table, whose ids the parked item
+/// lists in `payload_parts`. This function reads them with `GetItem`. It returns any other parked
+/// item unchanged, without a request.
 ///
 /// ```
 /// # use std::collections::HashMap;
@@ -96,13 +96,14 @@ fn raw_bytes(value: &AttributeValue) -> Option<&[u8]> {
 /// # Ok(()) }
 /// ```
 ///
-/// If you scan the table, leave the further items out with the filter
-/// `attribute_not_exists(part_of)`. When you delete a parked item, delete its further items after it.
+/// If you scan the table, exclude the additional items with the filter
+/// `attribute_not_exists(part_of)`. When you delete a parked item, delete its additional items
+/// afterward.
 ///
 /// # Errors
 ///
 /// - [`ErrorKind::Store`] if a request fails.
-/// - [`ErrorKind::Decode`] if one of the further items is missing, or if `item` is such an item.
+/// - [`ErrorKind::Decode`] if one of the additional items is missing, or if `item` is such an item.
 pub async fn join_parked(
     client: &Client,
     table: &str,

@@ -2,7 +2,7 @@
 //!
 //! Pass your handler to [`Idempotency::kinesis`], [`dynamodb_stream`] or [`kafka`] to get a
 //! [`StreamService`]. These methods need the features `kinesis`, `dynamodb-streams` and `kafka`.
-//! The manual has the settings of the event source mapping in `docs/streams.md`.
+//! For the settings of the event source mapping, see `docs/streams.md`.
 //!
 //! [`Idempotency::kinesis`]: crate::Idempotency::kinesis
 //! [`dynamodb_stream`]: crate::Idempotency::dynamodb_stream

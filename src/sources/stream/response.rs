@@ -47,8 +47,8 @@ impl Places {
 
 /// The response that a [`StreamService`](super::StreamService) sends to Lambda.
 ///
-/// It is empty if all stream records are completed. It lists failed records only if you have set
-/// [`partial_responses`](super::StreamService::partial_responses).
+/// It is empty if all stream records are completed. It lists failed records (a partial batch
+/// response) only if you have set [`partial_responses`](super::StreamService::partial_responses).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct StreamResponse {
     #[serde(rename = "batchItemFailures")]
@@ -61,18 +61,18 @@ struct ItemFailure {
     item: ItemIdentifier,
 }
 
-/// Identifies a stream record in a [`StreamResponse`]. Lambda delivers that record again, and all
-/// later records of its shard.
+/// Identifies a stream record in a [`StreamResponse`]. Lambda redelivers that record and all later
+/// records of its shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 #[non_exhaustive]
 pub enum ItemIdentifier {
-    /// The sequence number of a record of Kinesis or of a DynamoDB stream.
+    /// The sequence number of a Kinesis or DynamoDB stream record.
     SequenceNumber(String),
     /// The offset of a Kafka record.
     #[non_exhaustive]
     Offset {
-        /// The topic and the number of the partition, such as `orders-0`.
+        /// The topic and the partition number, such as `orders-0`.
         partition: String,
         /// The offset in that partition.
         offset: u64,
@@ -80,8 +80,8 @@ pub enum ItemIdentifier {
 }
 
 impl StreamResponse {
-    /// Returns the stream records that Lambda has to deliver again. For Kinesis and DynamoDB, that
-    /// is the first record that was not completed. For Kafka, it is every such record.
+    /// Returns the stream records that Lambda must redeliver. For Kinesis and DynamoDB, that is the
+    /// first record that was not completed. For Kafka, it is every such record.
     pub fn item_identifiers(&self) -> impl Iterator<Item = &ItemIdentifier> {
         self.failures.iter().map(|failure| &failure.item)
     }

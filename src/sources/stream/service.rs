@@ -44,18 +44,18 @@ pub(super) type FindLane<S> = dyn Fn(&S) -> Result<Lane, Error> + Send + Sync;
 /// A `tower` service that runs your handler for each record in a stream's batch. Create it with
 /// `Idempotency::kinesis`, `dynamodb_stream` or `kafka`, and pass it to `lambda_runtime::run`.
 ///
-/// Stream records that have the same *ordering key* run one after another. That key is the
-/// partition key in Kinesis, the item's primary key in a DynamoDB stream, and the Kafka key. If one
-/// of these records fails, the later ones do not start. Records with different ordering keys run
+/// Stream records that have the same *ordering key* run sequentially. That key is the partition key
+/// in Kinesis, the item's primary key in a DynamoDB stream, and the Kafka key. If one of these
+/// records fails, the later ones do not start. Records with different ordering keys run
 /// concurrently, unless you call [`in_order`](Self::in_order).
 ///
-/// If any stream record is not completed, the invocation fails, and Lambda delivers the whole batch
-/// again. The completed records are then duplicates, which the crate finds with one read per 100
-/// records, or with up to three if you use both `key_by` and parking. The manual has more in
+/// If any stream record is not completed, the invocation fails, and Lambda redelivers the whole
+/// batch. The completed records are then duplicates, which the crate finds with one read per 100
+/// records, or with up to three if you use both `key_by` and parking. For details, see
 /// `docs/streams.md`.
 ///
-/// Some stream records that can never succeed do not fail the invocation. They are
-/// [parked](Self::park_permanent), or else saved and skipped with an `ERROR`: see
+/// Some poison messages (stream records that can never succeed) do not fail the invocation. They
+/// are [parked](Self::park_permanent), or else saved and skipped with an `ERROR`: see
 /// `docs/streams.md#if-a-stream-record-fails`.
 pub struct StreamService<B, S> {
     processor: Processor<StreamAdapter<B, S>>,
@@ -117,7 +117,7 @@ impl<B, S> StreamService<B, S> {
     /// Your function returns an id as a `String` or an `Option<String>`. If it returns `None` or a
     /// blank string, the stream record fails.
     ///
-    /// The id has to name one event, and not an item that changes. If a completed key comes again, the
+    /// The id must identify one event, not an item that changes. If a completed key is reused, the
     /// crate compares the fields that your handler's type reads. A record that differs is
     /// [parked](Self::park_permanent), or else saved and skipped with an `ERROR`: see
     /// `docs/streams.md#if-a-key-comes-again-with-another-payload`.
@@ -130,9 +130,9 @@ impl<B, S> StreamService<B, S> {
     /// # }
     /// ```
     ///
-    /// To find their keys, the crate has to decode completed stream records again when a batch is
-    /// retried. If your decoder is slow, use [`partial_responses`](Self::partial_responses), so that
-    /// fewer of them come back.
+    /// To find their keys, the crate must decode completed stream records again when a batch is
+    /// retried. If your decoder is slow, use [`partial_responses`](Self::partial_responses), so
+    /// that fewer of them are redelivered.
     #[must_use]
     pub fn key_by<K, F>(mut self, key: F) -> Self
     where
@@ -143,8 +143,8 @@ impl<B, S> StreamService<B, S> {
         self
     }
 
-    /// Leaves a field out when stream records with the same key are compared. Call it once for each
-    /// field that changes with every sending, such as a timestamp.
+    /// Excludes a field when stream records with the same key are compared. Call it once for each
+    /// field that changes each time the record is sent, such as a timestamp.
     ///
     /// ```
     /// # use lambda_idempotency::{Error, stream::StreamService};
@@ -155,23 +155,26 @@ impl<B, S> StreamService<B, S> {
     ///
     /// You need this only with [`key_by`](Self::key_by), and for a field that your handler's type
     /// reads. A `serde_json::Value` reads all fields, and so does your own decoder. In a DynamoDB
-    /// stream, leave an attribute out of both images, with `/NewImage/sent_at` and `/OldImage/sent_at`.
+    /// stream, exclude an attribute from both images, with `/NewImage/sent_at` and
+    /// `/OldImage/sent_at`.
     ///
     /// This method, [`fingerprint_body`](Self::fingerprint_body),
     /// [`fingerprint_at`](Self::fingerprint_at) and
-    /// [`without_fingerprint`](Self::without_fingerprint) replace each other, so the last call counts.
-    /// [`SqsService::fingerprint_except`](crate::SqsService::fingerprint_except) has more on pointers.
+    /// [`without_fingerprint`](Self::without_fingerprint) override each other, so the last call
+    /// wins. [`SqsService::fingerprint_except`](crate::SqsService::fingerprint_except) explains
+    /// pointers in detail.
     ///
     /// # Errors
     ///
-    /// Those of [`fingerprint_at`](Self::fingerprint_at), and the same kind for an empty pointer.
+    /// The same as for [`fingerprint_at`](Self::fingerprint_at). An empty pointer causes the same
+    /// kind of error.
     pub fn fingerprint_except(mut self, pointer: &str) -> Result<Self, Error> {
         self.processor.adapter.comparison.exclude_field(pointer)?;
         self.check_pointer("fingerprint_except", pointer)
     }
 
     /// Compares only keys. **A stream record with a completed key is then dropped as a duplicate,
-    /// whatever its payload says.** Use it if any of the stream records with one key will do.
+    /// regardless of its payload.** Use it if stream records with the same key are interchangeable.
     #[must_use]
     pub fn without_fingerprint(mut self) -> Self {
         self.processor.adapter.comparison = Comparison::Off;
@@ -190,8 +193,8 @@ impl<B, S> StreamService<B, S> {
     /// key. Call this method once for each field that you want to compare. If the value differs or
     /// is missing, the stream record is parked. Without parking, it fails and blocks its shard.
     ///
-    /// The payload has to be JSON, even if you have your own decoder. In a DynamoDB stream,
-    /// pointers look like `/NewImage/amount`. Deletions are not compared, because they lack the fields.
+    /// The payload must be JSON, even if you have your own decoder. In a DynamoDB stream, pointers
+    /// look like `/NewImage/amount`. Deletions are not compared, because they lack the fields.
     ///
     /// ```
     /// # use lambda_idempotency::{Error, stream::StreamService};
@@ -202,9 +205,9 @@ impl<B, S> StreamService<B, S> {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the text is not a JSON
+    /// [`ErrorKind::Configuration`](crate::ErrorKind::Configuration) if the string is not a JSON
     /// pointer. A pointer is empty or starts with `/`, and has `~` only in `~0` and `~1`. For a
-    /// DynamoDB stream, it also has to start with `/NewImage` or `/OldImage`.
+    /// DynamoDB stream, it also must start with `/NewImage` or `/OldImage`.
     ///
     /// # Edge cases
     ///
@@ -237,9 +240,9 @@ impl<B, S> StreamService<B, S> {
     /// Sets how many stream records with different ordering keys run at the same time. The default
     /// is 100, and the minimum is 1.
     ///
-    /// They run concurrently in one task, and not on several threads. Lower the number if your
-    /// handler calls a service that cannot take so many calls. The crate can then combine fewer
-    /// commits into one request. Even with 1, a batch does not run in its order: use
+    /// They run concurrently in one task, not on several threads. Lower the number if your handler
+    /// calls a service that cannot handle that many calls. The crate can then combine fewer commits
+    /// into one request. Even with 1, a batch does not run in order: use
     /// [`in_order`](Self::in_order) for that.
     ///
     /// ```
@@ -254,7 +257,7 @@ impl<B, S> StreamService<B, S> {
         self
     }
 
-    /// Runs the stream records of a batch one after another, as a plain loop does, whatever their
+    /// Runs the stream records of a batch sequentially, as a plain loop does, regardless of their
     /// ordering keys. If one fails, no later one starts. A [parked](Self::park_permanent) stream
     /// record counts as done.
     ///
@@ -265,9 +268,9 @@ impl<B, S> StreamService<B, S> {
     /// # }
     /// ```
     ///
-    /// No two stream records then share a request, so a batch takes longer. Leave the mapping's
-    /// `ParallelizationFactor` at 1, or Lambda splits a shard's records into batches that run at
-    /// the same time.
+    /// No two stream records then share a request, so a batch takes longer. Leave the event source
+    /// mapping's `ParallelizationFactor` at 1, or Lambda splits a shard's records into batches that
+    /// run at the same time.
     #[must_use]
     pub fn in_order(mut self) -> Self {
         self.is_in_order = true;
@@ -286,8 +289,8 @@ impl<B, S> StreamService<B, S> {
         self
     }
 
-    /// Makes the invocation succeed even if a stream record fails, and tells Lambda where to
-    /// continue. Lambda then delivers fewer records again.
+    /// Makes the invocation succeed even if a stream record fails, and returns a partial batch
+    /// response that tells Lambda where to continue. Lambda then redelivers fewer records.
     ///
     /// **Set `FunctionResponseTypes: [ReportBatchItemFailures]` in the event source mapping
     /// first:** see `docs/streams.md#report-partial-failures`, and for Kafka `docs/streams.md#kafka`.
@@ -304,15 +307,16 @@ impl<B, S> StreamService<B, S> {
         self
     }
 
-    /// Moves stream records that can never succeed into this DynamoDB table, so that they do not
-    /// block their shard. The table's partition key is the string `id`. By default, nothing is parked.
+    /// Moves poison messages (stream records that can never succeed) into this DynamoDB table, so
+    /// that they do not block their shard. The table's partition key is the string `id`. By
+    /// default, nothing is parked.
     ///
     /// A stream record is parked if your handler returns a
     /// [permanent](crate::HandlerError::permanent) error, or if its body does not decode or has no
-    /// key. Every error of your own decoder parks it, except for `HandlerError::retry_after`. The crate
-    /// logs the error, with the outcome `completed` and the reason `parked`. Later stream records run
-    /// without waiting for the parked one. The manual has the other causes in `docs/parking.md`, and
-    /// shows how to reprocess a parked item.
+    /// key. Every error from your own decoder parks it, except for `HandlerError::retry_after`. The
+    /// crate logs the error, with the outcome `completed` and the reason `parked`. Later stream
+    /// records run without waiting for the parked one. `docs/parking.md` lists the other causes,
+    /// and shows how to reprocess a parked item.
     ///
     /// ```
     /// # use lambda_idempotency::stream::StreamService;
@@ -322,10 +326,10 @@ impl<B, S> StreamService<B, S> {
     /// ```
     ///
     /// One transaction marks the key as completed and writes the item: see
-    /// `docs/parking.md#what-a-parked-item-contains`. A payload above 350 KiB is stored in further
-    /// items, which [`join_parked`](super::join_parked) reads. The attributes `key`, `headers` and
-    /// `redrive_key` are left out above 16 KiB. The records of a parked key and of its `redrive_key`
-    /// are kept for ten years.
+    /// `docs/parking.md#what-a-parked-item-contains`. A payload above 350 KiB is stored in
+    /// additional items, which [`join_parked`](super::join_parked) reads. The attributes `key`,
+    /// `headers` and `redrive_key` are omitted above 16 KiB. The records of a parked key and of its
+    /// `redrive_key` are kept for ten years.
     ///
     /// If an item has no `redrive_key`, do not reprocess it in the usual way: see
     /// `docs/parking.md#special-cases-with-key_by`.
@@ -341,8 +345,8 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
     ///
     /// # Errors
     ///
-    /// After any error, Lambda delivers the whole batch again. The completed stream records are
-    /// then duplicates.
+    /// After any error, Lambda redelivers the whole batch. The completed stream records are then
+    /// duplicates.
     ///
     /// - [`ErrorKind::Undone`] if a stream record was not completed, and
     ///   [`partial_responses`](Self::partial_responses) is off.

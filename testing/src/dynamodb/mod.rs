@@ -30,13 +30,13 @@ use crate::tables::Schemas;
 /// variables, which a user exports to run the function on data that should stay.
 const ENDPOINT: &str = "LAMBDA_IDEMPOTENCY_TEST_ENDPOINT";
 
-/// A DynamoDB for tests. It is embedded in this process, unless
-/// `LAMBDA_IDEMPOTENCY_TEST_ENDPOINT` holds the address of another one. The kit ignores
-/// `AWS_ENDPOINT_URL` and `AWS_ENDPOINT_URL_DYNAMODB`.
+/// A DynamoDB for tests. It is embedded in this process, unless `LAMBDA_IDEMPOTENCY_TEST_ENDPOINT`
+/// holds the address of another one. The test kit ignores `AWS_ENDPOINT_URL` and
+/// `AWS_ENDPOINT_URL_DYNAMODB`.
 ///
 /// That address can belong to DynamoDB Local, LocalStack, another emulator, or DynamoDB itself. On
-/// an emulator, a sandbox first deletes all items from its tables. On AWS, it refuses to start if
-/// one of its tables has items. An `https:` address needs the feature `https`.
+/// an emulator, a sandbox first deletes all items from its tables. On AWS, it fails to start if one
+/// of its tables has items. An `https:` address needs the `https` feature.
 ///
 /// ```
 /// use lambda_idempotency_testing::{DynamoDb, TestError, create_table};
@@ -58,11 +58,11 @@ pub struct DynamoDb {
 }
 
 impl DynamoDb {
-    /// Returns the DynamoDB that the environment names, or starts an embedded one.
+    /// Returns the DynamoDB that the environment specifies, or starts an embedded one.
     ///
     /// # Errors
     ///
-    /// If the address is not a URL, or if no port of the loopback interface is free.
+    /// If the address is not a URL, or if no loopback port is free.
     pub fn start() -> Result<Self, TestError> {
         match std::env::var(ENDPOINT)
             .ok()
@@ -103,7 +103,7 @@ impl DynamoDb {
     ///
     /// # Errors
     ///
-    /// If no port of the loopback interface is free.
+    /// If no loopback port is free.
     #[cfg(feature = "embedded")]
     pub fn embedded() -> Result<Self, TestError> {
         Ok(Self::served_by(Server::in_memory()?))
@@ -133,8 +133,8 @@ impl DynamoDb {
         }
     }
 
-    /// Returns whether this DynamoDB runs inside this process, so that its tables end with the
-    /// process.
+    /// Returns whether this DynamoDB runs inside this process, so that its tables are lost when the
+    /// process exits.
     pub fn is_embedded(&self) -> bool {
         #[cfg(feature = "embedded")]
         return self.server.is_some();

@@ -22,10 +22,10 @@ pub(super) const REFUSED: &str = "refused with status";
 
 macro_rules! gaps {
     ($($(#[$doc:meta])* $name:ident: $text:literal,)*) => {
-        /// A weakness that the kit has noticed in a test whose invariant holds, such as a fault
-        /// that it could not try.
+        /// A weakness that the test kit has detected in a test whose invariant holds, such as a
+        /// fault that it could not try.
         ///
-        /// A gap fails the test, and the error says what to change. If the gap does no harm in your
+        /// A gap fails the test, and the error says what to change. If the gap is harmless in your
         /// function, pass it to [`EveryFault::accept`](crate::EveryFault::accept).
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
@@ -45,10 +45,10 @@ gaps! {
     /// A message was already done before the test, so its handler never ran.
     AlreadyDone: "a message was already done before the test, so it is a duplicate in every case and its handler was \
         not tested. Use a new sandbox, or give the message a new key",
-    /// The function sent no request into which the kit could inject a fault.
+    /// The function sent no request into which the test kit could inject a fault.
     NoRequest: "the function sent no request for any message, so the kit could not inject a fault into one. Check \
         that your messages can be decoded and have a key",
-    /// A message that its producer sends again would get a new key, and take effect twice.
+    /// A message that its producer resends would get a new key, and take effect twice.
     NotSentAgain: "not tried: the producer sends a message again, because the copy would get a new key and take \
         effect twice. If your data has an id that no other message has, set `.key(…)` or `.key_by(…)` to it, and on a deployed \
         stream also `.park_permanent(…)`. If it has \
@@ -61,7 +61,7 @@ gaps! {
     NotDone: "in a run without a fault, some messages were not done either, so the kit no longer requires that each \
         case finishes its messages. If those messages are meant to fail, let the invariant assert that all other \
         messages took effect",
-    /// A request was answered with 4xx, or a stream record was parked.
+    /// A request got a 4xx response, or a stream record was parked.
     Refused: "a request was answered with 4xx, or a stream record was parked, and the kit counted that as done. If \
         you did not expect this, check the test's input",
     /// The function panicked.
@@ -78,7 +78,7 @@ gaps! {
     OuterFakes: "the test uses fakes of the outer sandbox, on which you started the test, but each case has its own \
         sandbox with its own fakes. Take the fakes from the sandbox that `function` receives, and put their initial \
         state into `Default`",
-    /// The sandbox on which the test was started has faults, which no case gets.
+    /// The sandbox on which the test was started has faults, which apply to no case.
     OuterFaults: "the faults of the outer sandbox, on which you started the test, have no effect, because each case \
         has its own sandbox and its own faults. Remove the calls that name them, such as `crash_before`",
     /// A case used a client of the sandbox on which the test was started.
@@ -99,7 +99,7 @@ gaps! {
         after 10 minutes and a deduplication id after 5 minutes, and then applies the request again. Return that \
         write or message in the handler's `Transaction` instead. If the order of your messages matters, see \
         docs/fifo.md#forward-to-a-fifo-queue",
-    /// The handler's own retries last longer than the kit's outages.
+    /// The handler's own retries last longer than the test kit's outages.
     LongPauses: "not tried: the end of your own retries, where your code gives up. The kit's outages last only a few \
         real seconds, and your pauses between retries take longer. Shorten the pauses in the test",
     /// A step used no fake of its sandbox.
@@ -135,7 +135,8 @@ gaps! {
     /// The relay could not send the messages in the outbox.
     RelayFailed: "the relay failed, so messages stayed in the outbox and the invariant did not see them in their \
         queues. Unless the test makes a queue fail on purpose, check the queues of `sandbox.outbox()`",
-    /// The test sets the sandbox's clock to the past, so the invocations' deadlines lie before the real time.
+    /// The test sets the sandbox's clock to the past, so the invocations' deadlines are earlier
+    /// than the real time.
     InThePast: "the deadlines of the invocations lay before the real time, because the test sets the sandbox's clock. \
         Use `Sandbox::builder().real_time()` instead, and compute the test's dates from `sandbox.now()`. More: \
         docs/testing.md#control-the-time",

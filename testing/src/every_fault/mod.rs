@@ -87,19 +87,19 @@ impl Sandbox {
     /// throttling, and a takeover by a second function.
     ///
     /// Each case has a new sandbox, which starts with the tables, items and idempotency records
-    /// that this sandbox has now. `function` builds your service from that new sandbox. The kit
-    /// delivers the messages until they are done, as SQS does, and then `invariant` checks the
+    /// that this sandbox has now. `function` builds your service from that new sandbox. The test
+    /// kit delivers the messages until they are done, as SQS does, and then `invariant` checks the
     /// sandbox. Many cases then deliver the messages once more, and check again. If you use the
     /// sandbox's outbox, its relay runs before the invariant is checked.
     ///
-    /// The kit gives up on a message after five deliveries, plus one for each fault. When the kit
+    /// The test kit gives up on a message after five deliveries, plus one for each fault. When it
     /// gives up on a stream record, the stream discards that record's batch if you have set
     /// `max_retry_attempts` on the `Stream`. Otherwise the record's shard stays blocked.
     ///
     /// The messages also arrive in reverse order, in separate batches, in several Lambda
     /// environments at once, with a receive count of 2, and a second time with new message ids.
     ///
-    /// The manual has more in `docs/testing.md`.
+    /// For details, see `docs/testing.md`.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Key, Message, Transaction};
@@ -129,8 +129,8 @@ impl Sandbox {
     ///
     /// Returns a report of the first case in which the invariant is broken, or in which messages
     /// are still not done after the faults have ended. The report names the fault and the broken
-    /// assertion, tells what happened, and compares your tables with a run without a fault. It also
-    /// says how to run that case alone, such as `FAULT_CASE=17 cargo test ships`. Set
+    /// assertion, describes what happened, and compares your tables with a run without a fault. It
+    /// also says how to run that case alone, such as `FAULT_CASE=17 cargo test ships`. Set
     /// `FAULT_HISTORY=1` to see the crate's requests and records as well, even for cases that pass.
     ///
     /// A test also fails if it has a [`Gap`] that it does not [accept](EveryFault::accept), if it
@@ -138,34 +138,34 @@ impl Sandbox {
     ///
     /// # Edge cases
     ///
-    /// - The kit mistakes some of your handler's requests for requests of the crate, and injects
-    ///   fewer faults into them. That happens if you send a message to a dead-letter queue, or send
-    ///   a message whose only attribute is `LambdaIdempotencyIdentity`. It also happens if you
-    ///   access the idempotency table with the SDK's retries turned off.
+    /// - The test kit mistakes some of your handler's requests for requests of the crate, and
+    ///   injects fewer faults into them. That happens if you send a message to a dead-letter queue,
+    ///   or send a message whose only attribute is `LambdaIdempotencyIdentity`. It also happens if
+    ///   you access the idempotency table with the SDK's retries turned off.
     ///
     /// ## Combinations and order
     ///
-    /// - Your handler may take another path when it is retried, or when the messages arrive in
-    ///   another order. The kit explores those paths in only the first [`Mode`] that it tries. If
-    ///   such a path uses an operation, a table or a step that the kit has not seen before, the kit
-    ///   injects every fault there. At the path's other writes, it only injects a crash. A call to a
-    ///   fake on such a path gets its faults only if its name is new to the kit.
-    /// - The kit tries the order of messages that you gave, and the reverse order. In a stream with
-    ///   several shards, the shards' numbers decide which shard comes first, not the order in which
+    /// - Your handler may take a different path when it is retried, or when the messages arrive in
+    ///   a different order. The test kit explores those paths in only the first [`Mode`] that it
+    ///   tries. If such a path uses an operation, a table or a step that is new to the test kit,
+    ///   every fault is injected there. At the path's other writes, the test kit only injects a
+    ///   crash. A call to a fake on such a path gets its faults only if the call's name is new.
+    /// - The test kit tries the messages in your order and in reverse order. In a stream with
+    ///   several shards, the shard numbers decide which shard comes first, not the order in which
     ///   you added the records. To test a particular order of stream records, put them into one
     ///   shard.
-    /// - When the kit delivers late duplicates, it repeats all messages, and only then checks the
-    ///   invariant. If the first duplicate does damage and the last one overwrites that damage, the
-    ///   test passes.
+    /// - When the test kit delivers late duplicates, it repeats all messages, and only then checks
+    ///   the invariant. If the first duplicate does damage and the last one overwrites that damage,
+    ///   the test passes.
     ///
     /// ## Messages that the producer sends again
     ///
     /// - In a shard or a FIFO message group, the copy never arrives before the original's retry.
     ///   The test can therefore miss that the copy would send a different key to a provider. Check
-    ///   for yourself that this key contains no sequence number and no id of an envelope.
-    /// - In the kit, two messages rarely have the same `SentTimestamp`, all sequence numbers have
-    ///   the same length, and no two Kafka partitions share an offset. You cannot rely on any of
-    ///   this on AWS.
+    ///   for yourself that this key contains no sequence number and no envelope id.
+    /// - In the test kit, two messages rarely have the same `SentTimestamp`, all sequence numbers
+    ///   have the same length, and no two Kafka partitions share an offset. You cannot rely on any
+    ///   of this on AWS.
     ///
     /// ## Time and crashes
     ///
@@ -216,7 +216,7 @@ impl Sandbox {
 }
 
 impl EveryFault {
-    /// Lets the test pass although it has this [`Gap`]. Any other gap still fails the test.
+    /// Lets the test pass even though it has this [`Gap`]. Any other gap still fails the test.
     ///
     /// ```
     /// # use lambda_idempotency_testing::{Gap, Sandbox};
@@ -236,7 +236,7 @@ impl EveryFault {
         self
     }
 
-    /// Sets the largest number of cases to try. [`Cases::left_out`] counts the cases that are
+    /// Sets the maximum number of cases to try. [`Cases::left_out`] counts the cases that are
     /// skipped. By default there is no limit.
     pub fn max_cases(mut self, cases: usize) -> Self {
         self.options.max_cases = cases;
@@ -246,15 +246,15 @@ impl EveryFault {
     /// Sets the time after which no further case starts. [`Cases::left_out`] counts the cases that
     /// are skipped. By default there is no limit.
     ///
-    /// Neither this limit nor [`max_cases`](Self::max_cases) stops the runs with which the kit plans
-    /// its cases. There is about one such run for each message, order and mode.
+    /// Neither this limit nor [`max_cases`](Self::max_cases) stops the runs with which the test kit
+    /// plans its cases. There is about one such run for each message, order and mode.
     pub fn max_time(mut self, time: Duration) -> Self {
         self.options.max_time = time;
         self
     }
 
-    /// Adds a check that has to hold after each delivery, even after a delivery that crashed. Use
-    /// it for a rule such as "the stock is never below zero".
+    /// Adds a check that must hold after each delivery, even after a delivery that crashed. Use it
+    /// for a rule such as "the stock is never below zero".
     pub fn after_each_delivery<C, Fut>(mut self, check: C) -> Self
     where
         C: Fn(Sandbox) -> Fut + Send + Sync + 'static,
@@ -266,12 +266,12 @@ impl EveryFault {
     }
 
     /// Skips the cases in which the messages arrive in reverse order. Each event or HTTP request
-    /// also waits until the one before it is done.
+    /// also waits until the previous one is done.
     ///
     /// # Edge cases
     ///
-    /// When the producer sends an event or a request again, the copy can then overlap with its
-    /// original only if the test has a single event or request.
+    /// When the producer resends an event or a request, the copy can then overlap with its original
+    /// only if the test has a single event or request.
     pub fn in_order(mut self) -> Self {
         self.options.keeps_order = true;
         self
@@ -282,7 +282,7 @@ impl EveryFault {
     ///
     /// The invariant is then called exactly once for each sandbox, so it can reset that state for
     /// the next case. Read the state, reset it, and only then assert. The invariant may fail in the
-    /// runs that the kit uses to plan its cases, and a reset after a failed assertion would be
+    /// runs that the test kit uses to plan its cases, and a reset after a failed assertion would be
     /// skipped.
     ///
     /// # Edge cases

@@ -87,8 +87,8 @@ pub struct Cases {
     pub tried: usize,
     /// The number of cases that were skipped because of `max_cases` or `max_time`.
     pub left_out: usize,
-    /// The number of messages that the kit did not send again with a new message id, because they
-    /// would get a new key. If a real producer sends such a message again, it takes effect twice.
+    /// The number of messages that the test kit did not resend with a new message id, because they
+    /// would get a new key. If a real producer resends such a message, it takes effect twice.
     pub not_sent_again: usize,
     pub(super) gaps: u32,
     /// Whether `FAULT_CASE` has selected one case.
@@ -98,10 +98,10 @@ pub struct Cases {
 }
 
 impl Cases {
-    /// Returns a short text for each [`Gap`] that the kit has noticed in your test. The test has
-    /// accepted all of them, because any other gap fails it.
+    /// Returns a short description of each [`Gap`] that the test kit has detected in your test. The
+    /// test has accepted all of them, because any other gap fails it.
     ///
-    /// The limits that apply to every test are not listed here. The manual has them in
+    /// The limits that apply to every test are not listed here: see
     /// `docs/testing.md#what-the-kit-does-not-test`.
     pub fn gaps(&self) -> Vec<&'static str> {
         gaps::with_bits(self.gaps).map(Gap::text).collect()

@@ -29,20 +29,20 @@ use crate::{Mode, Sandbox, SqsMessage, Stream, TestError, sqs};
 const LAST_EVENT_PAUSE: Duration = Duration::from_mins(2);
 
 impl Sandbox {
-    /// Does the same as [`under_every_fault`](Self::under_every_fault) for a function that gets one
+    /// Works like [`under_every_fault`](Self::under_every_fault), but for a function that gets one
     /// event per invocation. That can be `idempotency.event(handler)`, or a
     /// `lambda_runtime::service_fn` that calls `Idempotency::run`.
     ///
-    /// The kit delivers an event again until its invocation succeeds. After a crash or an error, it
-    /// also tries an immediate retry. Events also arrive in reverse order, at the same time, and a
-    /// second time with the new ids that AWS assigns when a producer sends them again. The retry of
+    /// The test kit redelivers an event until its invocation succeeds. After a crash or an error,
+    /// it also tries an immediate retry. Events also arrive in reverse order, at the same time, and
+    /// a second time with the new ids that AWS assigns when a producer resends them. The retry of
     /// one event can arrive after the next event. An event from an HTTP gateway is retried like a
     /// [request](Self::requests_under_every_fault), with new ids.
     ///
-    /// If the function answers a pipe or an event source mapping with `batchItemFailures`, only the
-    /// listed messages are delivered again. For a stream, all records from the first listed one are
-    /// delivered again, but for Kafka only the listed records. SNS, S3, EventBridge and Amazon MQ
-    /// ignore the list.
+    /// If the function returns a partial batch response (`batchItemFailures`) to a pipe or an event
+    /// source mapping, only the listed messages are redelivered. For a stream, all records from the
+    /// first listed one are redelivered, but for Kafka only the listed records. SNS, S3,
+    /// EventBridge and Amazon MQ ignore the list.
     ///
     /// ```
     /// # use lambda_idempotency_testing::{Sandbox, TestError};
@@ -67,20 +67,19 @@ impl Sandbox {
     ///
     /// # Edge cases
     ///
-    /// - In some cases the caller stops waiting, sends the event again, and believes the answer to
-    ///   that retry. The kit does not try this for events from SNS, S3, SES and EventBridge.
-    /// - The kit can imitate a producer's retry only if your test event has the full form in which
-    ///   Lambda delivers it from SQS, SNS, EventBridge, Kinesis, Kafka, ActiveMQ or an HTTP
+    /// - In some cases the caller stops waiting, resends the event, and trusts the response to that
+    ///   retry. The test kit does not try this for events from SNS, S3, SES and EventBridge.
+    /// - The test kit can simulate a producer's retry only if your test event has the full form in
+    ///   which Lambda delivers it from SQS, SNS, EventBridge, Kinesis, Kafka, ActiveMQ or an HTTP
     ///   gateway. For any other event, it neither tries that case nor reports a gap. It never
     ///   uploads an S3 object twice.
-    /// - Suppose that you pass an event that contains a batch of SQS messages or stream records.
-    ///   The kit does not redrive those entries, move them into other batches, or decode their
-    ///   data.
+    /// - If you pass an event that contains a batch of SQS messages or stream records, the test kit
+    ///   does not redrive those entries, move them into other batches, or decode their data.
     /// - Lambda delivers an asynchronous event only three times, always with the same request id.
-    ///   In the kit, each delivery has a new request id.
-    /// - When the kit imitates a producer's retry, stream records and HTTP requests keep their
-    ///   time. HTTP requests also keep their headers, even trace ids. So the test does not notice
-    ///   if your key depends on one of these values.
+    ///   In the test kit, each delivery has a new request id.
+    /// - When the test kit simulates a producer's retry, stream records and HTTP requests keep
+    ///   their timestamps. HTTP requests also keep their headers, even trace ids. So the test does
+    ///   not notice if your key depends on one of these values.
     pub async fn events_under_every_fault<S, E, Fut>(
         &self,
         function: impl Fn(Sandbox) -> Result<S, TestError>,
@@ -97,14 +96,14 @@ impl Sandbox {
             .await
     }
 
-    /// Does the same as [`under_every_fault`](Self::under_every_fault) for a function that reads a
+    /// Works like [`under_every_fault`](Self::under_every_fault), but for a function that reads a
     /// stream.
     ///
     /// Each case has a copy of the [`Stream`], with its records and its settings. The records also
     /// arrive in separate batches, and a second time with new sequence numbers. Shards also run at
     /// the same time, so give the stream many shards, and use different ordering keys for records
     /// that may overlap. When a batch is retried while a lease still holds, the pauses are those of
-    /// [`Stream::drain`]. The manual has an example in `docs/testing.md`.
+    /// [`Stream::drain`]. For an example, see `docs/testing.md`.
     ///
     /// # Errors
     ///
@@ -127,10 +126,10 @@ impl Sandbox {
             .await
     }
 
-    /// Does the same as [`under_every_fault`](Self::under_every_fault) for an HTTP service or a
+    /// Works like [`under_every_fault`](Self::under_every_fault), but for an HTTP service or a
     /// router.
     ///
-    /// The kit acts as the client. It sends a request again if it gets no response, a status of
+    /// The test kit acts as the client. It retries a request if it gets no response, a status of
     /// 5xx, 408 or 429, or a 409 with `Retry-After`. Any other response counts as done. Requests
     /// also arrive in reverse order and at the same time.
     ///
@@ -142,8 +141,8 @@ impl Sandbox {
     ///
     /// # Edge cases
     ///
-    /// In some cases the client stops waiting and sends the request again. It then sees only the
-    /// answer to its retry, which runs in the same process or in another one. The first request
+    /// In some cases the client stops waiting and resends the request. It then sees only the
+    /// response to its retry, which runs in the same process or in another one. The first request
     /// keeps running, although some real servers would cancel it. With
     /// [`in_order`](EveryFault::in_order), no two requests run in one process at the same time.
     ///

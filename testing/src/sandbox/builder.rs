@@ -12,7 +12,7 @@ pub(crate) struct Table {
     pub(crate) key: Vec<String>,
 }
 
-/// A builder of a [`Sandbox`](crate::Sandbox), to which you add the tables that your handler uses.
+/// A builder for a [`Sandbox`](crate::Sandbox), to which you add the tables that your handler uses.
 ///
 /// ```
 /// # use lambda_idempotency_testing::{Sandbox, TestError};
@@ -48,8 +48,8 @@ impl SandboxBuilder {
         }
     }
 
-    /// Adds a table that your handler uses. `key` names its partition key and, where there is one,
-    /// its sort key. Both are strings, unless you call [`number_key`](Self::number_key).
+    /// Adds a table that your handler uses. `key` names its partition key and, if there is one, its
+    /// sort key. Both are strings, unless you call [`number_key`](Self::number_key).
     pub fn table<N: Into<String>>(
         mut self,
         name: impl Into<String>,
@@ -66,7 +66,7 @@ impl SandboxBuilder {
     /// [`table`](Self::table).
     ///
     /// Add each index of the deployed table, even if your handler never queries it. DynamoDB
-    /// refuses an item whose index key is empty, null or of another type.
+    /// rejects an item whose index key is empty, null or of the wrong type.
     pub fn index<N: Into<String>>(
         mut self,
         table: impl Into<String>,
@@ -115,12 +115,11 @@ impl SandboxBuilder {
     }
 
     /// Starts the sandbox's clock at the real time. Use this if your handler compares its deadline
-    /// with `SystemTime::now()`. The clock still moves only when you or the kit advance it. In a
-    /// test under every fault, the setting applies to each case.
+    /// with `SystemTime::now()`. The clock still moves only when you or the test kit advance it. In
+    /// a test under every fault, the setting applies to each case.
     ///
     /// By default, the clock starts at a fixed time in September 2026, so that items which you
-    /// saved from an earlier run stay valid. The manual has more in
-    /// `docs/testing.md#control-the-time`.
+    /// saved from an earlier run stay valid. For details, see `docs/testing.md#control-the-time`.
     pub fn real_time(mut self) -> Self {
         self.has_real_time = true;
         self

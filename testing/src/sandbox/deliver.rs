@@ -25,8 +25,9 @@ impl Sandbox {
     /// Delivers these messages in one batch, and waits until the invocation ends. [`Sandbox`] has
     /// an example.
     ///
-    /// If you deliver the same message again, its receive count rises, as in SQS. No time passes
-    /// between two deliveries, so call [`advance`](Self::advance) if a lease has to end first.
+    /// If you deliver the same message again, its receive count increases, as in SQS. No time
+    /// passes between two deliveries, so call [`advance`](Self::advance) if a lease needs to expire
+    /// first.
     ///
     /// To test a handler without a sandbox, call it with `Message::new` and look at
     /// `Transaction::items`.
@@ -67,8 +68,8 @@ impl Sandbox {
     /// # }
     /// ```
     ///
-    /// A function that calls `Idempotency::run` always needs `invoke`. Otherwise the kit takes the
-    /// end of each call to `run` for the end of the invocation.
+    /// A function that calls `Idempotency::run` always needs `invoke`. Otherwise the test kit
+    /// mistakes the end of each `run` call for the end of the invocation.
     ///
     /// # Edge cases
     ///

@@ -189,7 +189,7 @@ impl Deliveries {
             .collect()
     }
 
-    /// Returns the crate's report about each message, in the order in which the messages ended.
+    /// Returns the crate's report about each message, in the order in which the messages finished.
     pub fn reports(&self) -> &[Reported] {
         &self.reports
     }
@@ -199,7 +199,7 @@ impl Deliveries {
         &self.overtaken
     }
 
-    /// Returns the ids of the messages that SQS would deliver again. If the function gave no
+    /// Returns the ids of the messages that SQS would redeliver. If the function returned no
     /// response, these are all messages of the batch.
     pub fn coming_back(&self) -> Vec<&str> {
         self.ids
@@ -209,7 +209,7 @@ impl Deliveries {
             .collect()
     }
 
-    /// Returns whether the function ended without an answer.
+    /// Returns whether the function ended without a response.
     pub fn has_crashed(&self) -> bool {
         self.answer == Answer::None
     }

@@ -7,8 +7,8 @@ use crate::wire::Tables;
 
 impl Sandbox {
     /// Keeps a [history](crate::wire::Wire::history) from now on: who sent each request, whether it
-    /// arrived, its answer, and all tables after it. Each request copies the tables, so use it for
-    /// a few messages.
+    /// arrived, its response, and all tables after it. Each request copies the tables, so use it
+    /// for a few messages.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Message};

@@ -40,7 +40,7 @@ use crate::{DynamoDb, ManualClock, Mode, Reports};
 const NO_REAL_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Everything that your function needs in one test: tables in a DynamoDB for tests, a clock that
-/// you move, and a way to deliver messages and inject faults.
+/// you control, and a way to deliver messages and inject faults.
 ///
 /// All clones refer to the same sandbox.
 ///
@@ -99,8 +99,8 @@ impl Sandbox {
         SandboxBuilder::new()
     }
 
-    /// Returns a DynamoDB client for your handler. The kit can inject faults into its requests,
-    /// too.
+    /// Returns a DynamoDB client for your handler. The test kit can inject faults into its
+    /// requests, too.
     pub fn client(&self) -> Client {
         self.count_access();
         let client = &self.0.client;
@@ -110,7 +110,7 @@ impl Sandbox {
         }
     }
 
-    /// Returns a client of the sandbox's SQS, which you can pass to `SqsRetries`. A
+    /// Returns a client for the sandbox's SQS, which you can pass to `SqsRetries`. A
     /// [`Queue`](crate::Queue) applies the requests that this client sends. Your handler can also
     /// use the client to send messages.
     ///
@@ -134,8 +134,8 @@ impl Sandbox {
     ///
     /// # Edge cases
     ///
-    /// - A message that you send counts as a dead letter if the queue's URL contains `dlq`,
-    ///   `deadletter` or the word `dead`, in upper or lower case.
+    /// - A message that you send counts as dead-lettered if the queue's URL contains `dlq`,
+    ///   `deadletter` or the word `dead`, in uppercase or lowercase.
     /// - Unlike a deployed client, this client never retries. A lost reply therefore causes an
     ///   error, and not a second message.
     /// - FIFO queues have no content-based deduplication.
@@ -163,8 +163,8 @@ impl Sandbox {
     ///
     /// This builder already knows the [`key_attributes`](IdempotencyBuilder::key_attributes) of the
     /// sandbox's tables, but the builder in your `main` does not. The crate needs them for tables
-    /// that you only `put` into, to combine commits and to let the puts of one item take turns. So
-    /// set them in your own code, too, or the deployed function can behave differently from the
+    /// that you only `put` into, to combine commits and to run puts to the same item one at a time.
+    /// So set them in your own code, too, or the deployed function can behave differently from the
     /// test.
     pub fn idempotency(&self) -> IdempotencyBuilder {
         let settings = &self.0.settings;
@@ -182,8 +182,8 @@ impl Sandbox {
         })
     }
 
-    /// Returns the sandbox's one value of this type, which starts as `T::default()`. Use it for a
-    /// fake of something outside DynamoDB, such as a mail service.
+    /// Returns the sandbox's single instance of this type, which starts as `T::default()`. Use it
+    /// for a fake of something outside DynamoDB, such as an email service.
     ///
     /// ```
     /// # use std::sync::Mutex;
@@ -200,7 +200,7 @@ impl Sandbox {
     /// ```
     ///
     /// With [`under_every_fault`](Self::under_every_fault), each case has its own sandbox, and
-    /// therefore its own fake. Your closure `function` may configure the fake, but it runs again
+    /// therefore its own fake. Your `function` closure may configure the fake, but it runs again
     /// for each new Lambda environment of the case. So put the initial value of any state that
     /// changes, such as a balance, into `Default`.
     pub fn fake<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
@@ -226,7 +226,7 @@ impl Sandbox {
         self.0.clock.now()
     }
 
-    /// Lets this much time pass.
+    /// Advances the clock by this duration.
     ///
     /// # Edge cases
     ///
@@ -237,7 +237,7 @@ impl Sandbox {
     }
 
     /// Injects this fault into the next request of this kind, whether it is for the message or for
-    /// an `Idempotency::run` inside your handler.
+    /// an `Idempotency::run` call inside your handler.
     ///
     /// ```
     /// # use lambda_idempotency_testing::{Fault, Request, Sandbox};
@@ -255,11 +255,11 @@ impl Sandbox {
     /// # Edge cases
     ///
     /// Inside [`deliver`](Self::deliver) and [`invoke`](Self::invoke), none of the function's
-    /// destructors run. If you call a service directly, the kit cannot stop it. Its requests then
-    /// no longer reach DynamoDB, and it returns an error.
+    /// destructors run. If you call a service directly, the test kit cannot stop it. Its requests
+    /// then no longer reach DynamoDB, and it returns an error.
     ///
-    /// The kit never drops the future of the crashed handler. Whatever the handler holds stays in
-    /// memory, including a sandbox, and a lock that it holds stays locked. So build the service
+    /// The test kit never drops the future of the crashed handler. Whatever the handler holds stays
+    /// in memory, including a sandbox, and a lock that it holds stays locked. So build the service
     /// again after the crash.
     pub fn crash_before(&self, request: Request) {
         self.fail(request, Fault::CrashBefore);
@@ -271,7 +271,7 @@ impl Sandbox {
         self.fail(request, Fault::CrashAfter);
     }
 
-    /// Loses the reply to this request, after DynamoDB has applied it.
+    /// Drops the reply to this request, after DynamoDB has applied it.
     pub fn lose_reply(&self, request: Request) {
         self.fail(request, Fault::LostReply);
     }

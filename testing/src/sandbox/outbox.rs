@@ -27,7 +27,7 @@ impl Sandbox {
     pub const OUTBOX_TABLE: &'static str = tables::OUTBOX;
 
     /// Returns an outbox that uses this sandbox's outbox table, clock and SQS. Add your queues to
-    /// it, with any URLs. A URL that ends in `.fifo` stands for a FIFO queue.
+    /// it, with any URLs. A URL that ends in `.fifo` denotes a FIFO queue.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Message, Outcome, Transaction};
@@ -60,8 +60,8 @@ impl Sandbox {
             .__without_relay_check()
     }
 
-    /// Returns every message that this queue has accepted so far, including repeated copies. You
-    /// can [`deliver`](Self::deliver) them to the function that reads this queue.
+    /// Returns every message that this queue has accepted so far, including duplicates. You can
+    /// [`deliver`](Self::deliver) them to the function that reads this queue.
     ///
     /// As in SQS, a FIFO queue drops further copies of a message for five minutes. In a test under
     /// every fault, each case starts with empty queues.
@@ -103,8 +103,8 @@ impl Sandbox {
     }
 
     /// Advances the clock by a minute and runs the relay, which sends the messages that are left in
-    /// the outbox. Returns the number of messages that it has sent. Faults that you have named also
-    /// apply to the relay's requests.
+    /// the outbox. Returns the number of messages that it has sent. Faults that you have injected
+    /// also apply to the relay's requests.
     ///
     /// # Errors
     ///

@@ -26,30 +26,31 @@ impl SandboxBuilder {
         self.start_empty(DynamoDb::start()?).await
     }
 
-    /// Starts the sandbox on a DynamoDB within this process, whatever the environment names.
+    /// Starts the sandbox on a DynamoDB inside this process, regardless of the environment
+    /// variables.
     ///
     /// # Errors
     ///
-    /// If the DynamoDB can't be started, or refuses a table.
+    /// If the DynamoDB can't be started, or rejects a table.
     ///
     /// # Differences from DynamoDB
     ///
-    /// The sandbox rejects invalid items and expressions as DynamoDB does, also if you send them
+    /// The sandbox rejects invalid items and expressions as DynamoDB does, even if you send them
     /// with `sandbox.client()`. Examples are a list in `ADD`, an update of a key attribute, and an
     /// empty index key. A client that you create yourself for `sandbox.endpoint()` bypasses the
-    /// kit's checks, so only the emulator itself checks that client's requests.
+    /// test kit's checks, so only the emulator itself checks that client's requests.
     ///
     /// | Topic | Difference from DynamoDB |
     /// | --- | --- |
-    /// | Errors | The texts of errors can differ. |
+    /// | Errors | Error messages can differ. |
     /// | Sizes | It may accept an attribute name over 64 KB, or expression values over 2 MB. It may accept an index key that is too long if the value comes from PartiQL, `if_not_exists` or another attribute. |
-    /// | Number sets | It compares the numbers in a set as text. |
-    /// | PartiQL | There is no `EXISTS` and no paging. `SET a = b` stores the text `"b"`. |
+    /// | Number sets | It compares the numbers in a set as strings. |
+    /// | PartiQL | There is no `EXISTS` and no pagination. `SET a = b` stores the string `"b"`. |
     /// | Reads | Every read is consistent, even that of an index, and no page of results ends early. |
     /// | Keys and indexes | Only the indexes that you add exist, and they hold all attributes. A key has at most two attributes, which are strings or numbers. |
-    /// | Load | Partitions have no limit of size or throughput. Conflicts and throttling occur only as injected faults. |
+    /// | Load | Partitions have no size or throughput limits. Conflicts and throttling occur only as injected faults. |
     /// | Pauses | When the crate pauses after a conflict or throttling, the sandbox advances its clock instead of waiting. Another handler that is waiting for anything but DynamoDB at that moment can therefore time out. |
-    /// | Expiry | Expired items are never deleted. Client request tokens expire by the real time, not by the sandbox's clock. |
+    /// | Expiry | Expired items are never deleted. Client request tokens expire by real time, not by the sandbox's clock. |
     /// | Missing features | There are no IAM policies and no DynamoDB streams. |
     pub async fn start_embedded(self) -> Result<Sandbox, TestError> {
         self.start_on(DynamoDb::embedded()?).await

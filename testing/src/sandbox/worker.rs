@@ -7,7 +7,7 @@ use crate::sqs_api::RedrivePolicy;
 impl Sandbox {
     /// Puts messages into the queue at this URL, where a [worker](lambda_idempotency::Worker) with
     /// the client from [`sqs`](Self::sqs) finds them. The worker also finds the messages that an
-    /// outbox has sent there. A URL that ends in `.fifo` stands for a FIFO queue.
+    /// outbox has sent there. A URL that ends in `.fifo` denotes a FIFO queue.
     ///
     /// ```
     /// # use lambda_idempotency::{HandlerError, Message};
@@ -26,7 +26,7 @@ impl Sandbox {
     ///
     /// A message that has failed stays hidden until you [`advance`](Self::advance) the clock past
     /// its visibility timeout. That is 30 seconds, or the worker's `timeout` plus 5 seconds if that
-    /// is longer. It comes back without a limit, unless the queue has a
+    /// is longer. The message is redelivered indefinitely, unless the queue has a
     /// [`redrive_policy`](Self::redrive_policy).
     pub fn send_to<'m>(&self, url: &str, messages: impl IntoIterator<Item = &'m SqsMessage>) {
         for message in messages {

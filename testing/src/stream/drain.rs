@@ -57,10 +57,10 @@ impl Stream {
     /// Delivers batches until every record is done or discarded, and returns the number of
     /// invocations.
     ///
-    /// After a failure, the clock advances before the batch is delivered again: by 1 second at
-    /// first, and by up to a minute if the failures continue. Other shards continue before the
-    /// clock advances. If a fault of the [sandbox](Sandbox) crashes or stalls the function, that
-    /// counts as a failure.
+    /// After a failure, the clock advances before the batch is redelivered: by 1 second at first,
+    /// and by up to a minute if the failures continue. Other shards continue before the clock
+    /// advances. If a fault of the [sandbox](Sandbox) crashes or stalls the function, that counts
+    /// as a failure.
     pub async fn drain<E>(
         &mut self,
         sandbox: &Sandbox,

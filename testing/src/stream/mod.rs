@@ -33,7 +33,7 @@ const RETENTION: Duration = Duration::from_hours(24);
 /// or an error. So you can test a service of `lambda-idempotency` or any other function.
 ///
 /// Records with the same ordering key are in the same shard, in order. A shard delivers its next
-/// batch when the previous batch is done. After an error, the batch is delivered again until it is
+/// batch when the previous batch is done. After an error, the batch is redelivered until it is
 /// done, is too old, or has been tried too often.
 ///
 /// ```
@@ -66,9 +66,9 @@ const RETENTION: Duration = Duration::from_hours(24);
 ///
 /// # Edge cases
 ///
-/// AWS does not document two details, so the kit assumes them. If a batch was done in part, its
-/// remaining records form a new batch with a full number of retries. If a batch is given up, the
-/// records behind the failing record in that batch are discarded, too.
+/// AWS does not document two details, so the test kit assumes them. If a batch was partially
+/// processed, its remaining records form a new batch with a full number of retries. If the mapping
+/// gives up on a batch, the records after the failing record in that batch are discarded, too.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Stream {
@@ -121,32 +121,33 @@ impl StreamBatch {
             .map(|at| format!("{}:{at}", self.shard))
     }
 
-    /// Returns the number of the shard.
+    /// Returns the shard number.
     pub fn shard(&self) -> usize {
         self.shard
     }
 }
 
 impl Stream {
-    /// Creates a Kinesis stream with one shard, and a mapping with the defaults of Lambda.
+    /// Creates a Kinesis stream with one shard, and an event source mapping with Lambda's defaults.
     ///
     /// # Edge cases
     ///
     /// Each new stream starts at the same sequence number. If you create two streams with the same
-    /// name, their records get the same ids, and the crate takes them for duplicates.
+    /// name, their records get the same ids, and the crate treats them as duplicates.
     pub fn kinesis(name: &str, clock: &ManualClock) -> Self {
         Self::new(Source::Kinesis(name.to_owned()), clock)
     }
 
-    /// Creates the stream of a DynamoDB table with one shard, and a mapping with the defaults of
-    /// Lambda. The stream has new and old images, and the table has the partition key `id`.
+    /// Creates the stream of a DynamoDB table with one shard, and an event source mapping with
+    /// Lambda's defaults. The stream has new and old images, and the table has the partition key
+    /// `id`.
     pub fn dynamodb(table: &str, clock: &ManualClock) -> Self {
         Self::new(Source::DynamoDb(table.to_owned()), clock)
     }
 
-    /// Creates a Kafka topic with one partition, and a mapping with the defaults of Lambda. A
-    /// partition is a shard that neither splits nor merges. Each batch has records of one
-    /// partition. Unlike in Kafka, no two partitions share an offset.
+    /// Creates a Kafka topic with one partition, and an event source mapping with Lambda's
+    /// defaults. A partition is a shard that neither splits nor merges. Each batch has records of
+    /// one partition. Unlike in Kafka, no two partitions share an offset.
     pub fn kafka(topic: &str, clock: &ManualClock) -> Self {
         Self::new(Source::Kafka(topic.to_owned()), clock)
     }
@@ -170,27 +171,27 @@ impl Stream {
         }
     }
 
-    /// Sets the number of shards at the start, at least 1. Records that wait are spread over them.
+    /// Sets the initial number of shards, at least 1. Pending records are spread over them.
     pub fn shards(mut self, shards: u64) -> Self {
         self.shards = shard::spread(self.shards, shards.max(1));
         self
     }
 
-    /// Sets the largest number of records in a batch. Default 100.
+    /// Sets the maximum number of records in a batch. Default 100.
     pub fn batch_size(mut self, records: usize) -> Self {
         self.settings.batch_size = records.max(1);
         self
     }
 
-    /// Sets the number of times that a failed batch is tried again before it is discarded. Default:
-    /// no limit.
+    /// Sets the number of times that a failed batch is retried before it is discarded. Default: no
+    /// limit.
     pub fn max_retry_attempts(mut self, retries: u32) -> Self {
         self.settings.max_retry_attempts = Some(retries);
         self
     }
 
-    /// Sets the age at which a record is discarded. Default: 24 hours, the time for which the
-    /// stream keeps it.
+    /// Sets the age at which a record is discarded. Default: 24 hours, the stream's retention
+    /// period.
     pub fn max_record_age(mut self, age: Duration) -> Self {
         self.settings.max_record_age = age;
         self
@@ -202,9 +203,9 @@ impl Stream {
         self
     }
 
-    /// Makes the mapping read the list of failures in a response (`ReportBatchItemFailures`). All
-    /// records from the first listed record on are then delivered again, but for Kafka only the
-    /// listed records. Without this setting, any response means that the whole batch is done.
+    /// Makes the event source mapping read partial batch responses (`ReportBatchItemFailures`). All
+    /// records from the first listed record on are then redelivered, but for Kafka only the listed
+    /// records. Without this setting, any response means that the whole batch is done.
     pub fn partial_responses(mut self) -> Self {
         self.settings.responds_in_part = true;
         self
@@ -214,11 +215,11 @@ impl Stream {
     ///
     /// For Kinesis and Kafka, `ordering_key` is the partition key or the record's key, and `data`
     /// is the content, written as JSON. For the stream of a table, `ordering_key` is the `id` of
-    /// the item, and `data` holds its other attributes. Unlike DynamoDB, the kit adds a record even
-    /// if the put changes nothing.
+    /// the item, and `data` holds its other attributes. Unlike DynamoDB, the test kit adds a record
+    /// even if the put changes nothing.
     ///
     /// An item is written as by `Transaction::put`. To give it a set, binary data or a long number,
-    /// pass a struct whose fields are marked as `docs/handlers.md#dynamodbs-types-in-rust` shows.
+    /// pass a struct whose fields are marked as `docs/types.md` shows.
     ///
     /// # Panics
     ///
@@ -293,14 +294,14 @@ impl Stream {
     }
 
     /// Merges an open shard with its open neighbor, if it has one. The new shard delivers nothing
-    /// before all records of both are done.
+    /// until all records of both are done.
     pub fn merge(&mut self, shard: usize) {
         if !matches!(self.source, Source::Kafka(_)) {
             shard::merge(&mut self.shards, shard);
         }
     }
 
-    /// Returns the numbers of the shards that take records.
+    /// Returns the numbers of the shards that accept records.
     pub fn open_shards(&self) -> Vec<usize> {
         let shards = self.shards.iter().enumerate();
         let open = shards.filter(|(_, shard)| !shard.is_closed);
@@ -312,13 +313,13 @@ impl Stream {
         self.shards.iter().all(Shard::is_done)
     }
 
-    /// Returns the records that the mapping has given up on, in the form in which the function got
+    /// Returns the records that the event source mapping has given up on, as the function received
     /// them. On AWS, their batch would be reported to the on-failure destination.
     pub fn discarded(&self) -> &[Value] {
         &self.discarded
     }
 
-    /// Starts the next batch of a shard that has none under way. Returns `None` if there is no such
+    /// Starts the next batch of a shard that has none in flight. Returns `None` if there is no such
     /// record.
     ///
     /// Finish it with [`finish`](Self::finish). [`drain`](Self::drain) does both.
@@ -352,8 +353,8 @@ impl Stream {
         None
     }
 
-    /// Ends a batch with the function's response, or with `None` if the function failed or gave no
-    /// answer. Returns whether the shard has made progress, which means that some records are done
+    /// Ends a batch with the function's response, or with `None` if the function failed or did not
+    /// respond. Returns whether the shard has made progress, which means that some records are done
     /// or discarded.
     ///
     /// The call has no effect if another poller has [taken the shard over](Self::take_over).
@@ -410,8 +411,9 @@ impl Stream {
         is_given_up
     }
 
-    /// Lets another poller take over a shard, as happens when a mapping scales or moves. The new
-    /// poller starts up to `records_before` records before the first record that is not done.
+    /// Lets another poller take over a shard, as happens when an event source mapping scales or
+    /// moves. The new poller starts up to `records_before` records before the first record that is
+    /// not done.
     ///
     /// A batch that is already running continues, so two invocations may have the same records for
     /// a moment. The result of that older batch no longer affects the shard. A closed shard whose

@@ -24,25 +24,25 @@ pub(crate) type ReadTables = Arc<dyn Fn() -> BoxFuture<'static, Tables> + Send +
 pub struct Exchange {
     /// The number of the invocation that sent the request, starting at 1. Each delivery is an
     /// invocation, and so is each call to `invoke` or [`run`](super::Wire::run). A request from a
-    /// spawned task counts for the invocation that ran last.
+    /// spawned task is attributed to the invocation that ran last.
     pub invocation: Option<usize>,
     /// The request, and its fault.
     pub sent: Sent,
-    /// Its arrival at DynamoDB. Absent if it has not arrived.
+    /// Its arrival at DynamoDB. `None` if it has not arrived.
     pub arrival: Option<Arrival>,
-    /// The answer that the sender got, from DynamoDB or from a fault.
+    /// The response that the sender got, from DynamoDB or from a fault.
     pub answer: Option<Reply>,
 }
 
 /// The arrival of a request at DynamoDB.
 #[derive(Clone, Debug)]
 pub struct Arrival {
-    /// DynamoDB's answer, whether or not the sender got it.
+    /// DynamoDB's response, whether or not the sender got it.
     pub answer: Reply,
     pub(super) tables: Tables,
 }
 
-/// An answer to a request.
+/// A response to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reply {

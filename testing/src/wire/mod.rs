@@ -1,8 +1,8 @@
 //! The layer between the AWS SDK and DynamoDB, which records every request and injects faults.
 //!
-//! A [`Wire`] is the HTTP client of the SDK. It sorts each request into a kind of [`Request`], and
-//! checks whether a [`Fault`] is planned for it. A fault can lose the request or its answer,
-//! replace the answer, or stop the function that sent it.
+//! A [`Wire`] is the HTTP client of the SDK. It classifies each request as a kind of [`Request`],
+//! and checks whether a [`Fault`] is planned for it. A fault can lose the request or its response,
+//! replace the response, or stop the function that sent it.
 
 mod answers;
 mod call_points;
@@ -117,7 +117,7 @@ pub enum Which {
     Operation(&'static str),
     /// The next request of this kind. For [`Request::Step`], only the write of a result counts.
     Request(Request),
-    /// The request of this number since the wire was created, from 0.
+    /// The request with this number, counted from 0 since the wire was created.
     Number(usize),
 }
 
@@ -172,13 +172,13 @@ impl Wire {
         }
     }
 
-    /// Names the idempotency table, so that the wire can tell which kind of [`Request`] each
-    /// request is.
+    /// Sets the name of the idempotency table, so that the wire can tell which kind of [`Request`]
+    /// each request is.
     pub fn records_in(&self, table: impl Into<String>) {
         self.state().records = Some(table.into());
     }
 
-    /// Names the key attributes of a table, the partition key first, for conflicts and throttled
+    /// Declares the key attributes of a table, the partition key first, for conflicts and throttled
     /// items. A sandbox does so for its tables. Default: `id`.
     pub fn key_attributes<N: Into<String>>(
         &self,
@@ -190,7 +190,7 @@ impl Wire {
     }
 
     /// Injects this fault into the next request that `which` selects. Several faults for the same
-    /// kind of request are used in the order in which you named them.
+    /// kind of request are used in the order in which you added them.
     pub fn next(&self, which: impl Into<Which>, fault: Fault) {
         self.state().faults.push_back((which.into(), fault));
     }
@@ -255,7 +255,7 @@ impl Wire {
     }
 
     /// Sends the requests that [`Fault::Late`] has held back, and returns the HTTP statuses of
-    /// their answers.
+    /// their responses.
     pub async fn deliver_late(&self) -> Vec<u16> {
         let late = std::mem::take(&mut self.state().late);
         let mut statuses = Vec::new();
@@ -283,8 +283,8 @@ impl Wire {
         DeliveryTag::take(&mut self.state().sent)
     }
 
-    /// Takes the operations since the last call of this or of [`take_sent`](Self::take_sent), in
-    /// order.
+    /// Takes the operations since the last call to this method or to
+    /// [`take_sent`](Self::take_sent), in order.
     pub fn take_operations(&self) -> Vec<String> {
         let sent = self.take_sent();
         sent.into_iter().map(|sent| sent.operation).collect()

@@ -18,7 +18,7 @@ use crate::delivery_tag::DeliveryTag;
 pub enum Stop {
     /// The process is gone: don't poll its work again.
     Crashed,
-    /// The process stands still, and goes on after [`Wire::resume`](super::Wire::resume).
+    /// The process is paused, and continues after [`Wire::resume`](super::Wire::resume).
     Stalled,
 }
 

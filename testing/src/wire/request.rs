@@ -19,7 +19,7 @@ pub enum Request {
     /// The crate claims a key, before the handler runs.
     Claim,
     /// The crate saves the result of a [step](lambda_idempotency::Message::step), after the step
-    /// has made its call.
+    /// has called its service.
     Step,
     /// The crate commits the handler's writes, and marks the record as completed if there is one.
     Commit,
@@ -27,7 +27,7 @@ pub enum Request {
     Release,
     /// The crate reads an idempotency record.
     Read,
-    /// The crate asks SQS to deliver a message again later, or sends the message to the dead-letter
+    /// The crate asks SQS to redeliver a message later, or sends the message to the dead-letter
     /// queue. A worker's requests to its queue are of this kind, too.
     Queue,
     /// Any other request, such as one that a handler sends itself.

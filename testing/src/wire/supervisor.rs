@@ -28,9 +28,9 @@ impl Wire {
     ///
     /// # Errors
     ///
-    /// The way in which the process was stopped. After a crash, [forget](std::mem::forget) the
-    /// future, because dropping it would run its destructors. After a stall, call
-    /// [`resume`](Self::resume) and run the same future again.
+    /// How the process was stopped. After a crash, [forget](std::mem::forget) the future, because
+    /// dropping it would run its destructors. After a stall, call [`resume`](Self::resume) and run
+    /// the same future again.
     pub async fn run<T>(&self, work: Pin<&mut impl Future<Output = T>>) -> Result<T, Stop> {
         self.run_numbered(work).await.map_err(|(stop, _)| stop)
     }

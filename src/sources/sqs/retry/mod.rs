@@ -33,10 +33,10 @@ use crate::sources::batch::MessageResult;
 /// to a tenth of the remaining time.
 const RESERVE: Duration = Duration::from_secs(1);
 
-/// Lets your function decide when SQS delivers an unfinished message again, and sends permanent
-/// failures straight to the dead-letter queue.
+/// Lets your function decide when SQS redelivers an unfinished message, and sends permanent
+/// failures straight to the dead-letter queue (DLQ).
 ///
-/// Pass it to [`SqsService::retries`](crate::SqsService::retries). The manual has more in
+/// Pass it to [`SqsService::retries`](crate::SqsService::retries). For details, see
 /// `docs/errors.md`.
 ///
 /// ```no_run
@@ -58,11 +58,11 @@ const RESERVE: Duration = Duration::from_secs(1);
 /// # }
 /// ```
 ///
-/// A failed message comes back after the delay of
+/// A failed message is redelivered after the delay of
 /// [`HandlerError::retry_after`](crate::HandlerError::retry_after), after the
 /// [`backoff`](Self::backoff), or by default after the visibility timeout.
-/// `docs/errors.md#when-each-failure-comes-back` has all cases, and says which failures are moved like
-/// a [`HandlerError::permanent`](crate::HandlerError::permanent).
+/// `docs/errors.md#when-each-failure-comes-back` lists all cases, including which failures are
+/// moved to the DLQ like a [`HandlerError::permanent`](crate::HandlerError::permanent).
 ///
 /// The function's role needs the permissions in `docs/permissions.md#sqsretries`.
 ///
@@ -73,10 +73,10 @@ const RESERVE: Duration = Duration::from_secs(1);
 /// # Edge cases
 ///
 /// - The message is retried as usual if a permanent error comes from your decoder, or if your
-///   handler passes on a mismatch from `Idempotency::run`.
-/// - If the function crashes during a move, the dead-letter queue can hold the message twice.
-/// - A move adds up to four message attributes, which your key must not depend on. A message
-///   without room for them may come back instead. See
+///   handler propagates a mismatch from `Idempotency::run`.
+/// - If the function crashes while it moves a message, the DLQ can contain that message twice.
+/// - Moving a message adds up to four message attributes, which your key must not depend on. A
+///   message without room for them may be redelivered instead. See
 ///   `docs/errors.md#the-attributes-of-a-dead-letter`.
 #[derive(Clone)]
 pub struct SqsRetries {
@@ -101,11 +101,12 @@ impl SqsRetries {
     ///
     /// After the first delivery, the delay is between zero and `first`. This upper limit doubles
     /// with each delivery, up to `longest` and to the 12 hours that SQS allows. Each message gets a
-    /// different delay below the limit, so that messages that failed together don't come back
+    /// different delay below the limit, so that messages that failed together aren't retried
     /// together.
     ///
-    /// Each delivery counts toward `maxReceiveCount`, so the delays together have to outlast an
-    /// outage. On a FIFO queue, keep them short, because a whole message group waits for them.
+    /// Each delivery counts toward `maxReceiveCount`, so the delays must add up to more than the
+    /// length of an outage. On a FIFO queue, keep them short, because a whole message group waits
+    /// for them.
     #[must_use]
     pub fn backoff(mut self, first: Duration, longest: Duration) -> Self {
         self.backoff = Some(Backoff { first, longest });

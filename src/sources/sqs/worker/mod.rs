@@ -45,9 +45,8 @@ const MAX_TIMEOUT: Duration = Duration::from_hours(11);
 
 impl<B> SqsService<B> {
     /// Runs this service without Lambda: returns a worker that polls the queue at this URL itself.
-    /// If the URL names a Region, that Region counts, and not the client's. The worker's long polls
-    /// ignore the client's timeouts for operations and reads. The manual has more in
-    /// `docs/worker.md`.
+    /// If the URL names a Region, that Region overrides the client's. The worker's long polls
+    /// ignore the client's operation and read timeouts. For details, see `docs/worker.md`.
     ///
     /// ```no_run
     /// # use lambda_idempotency::{Error, SqsService};
@@ -72,10 +71,10 @@ impl<B> SqsService<B> {
 /// Polls an SQS queue, and passes its messages to your service, as Lambda would.
 /// [`SqsService::worker`] creates it.
 ///
-/// The worker deletes the messages that are done. Every other message comes back after its
+/// The worker deletes the messages that are done. Every other message is redelivered after its
 /// visibility timeout, or moves to the dead-letter queue. If the service has an outbox, the worker
-/// also does the job of its relay: once before its first poll, and then once a minute. It does not
-/// do so for the outbox of another `Idempotency` that your handler calls.
+/// also acts as its relay: once before its first poll, and then once a minute. It does not do so
+/// for the outbox of another `Idempotency` that your handler calls.
 ///
 /// The process needs `sqs:ReceiveMessage`, `sqs:DeleteMessage`, `sqs:GetQueueAttributes` and
 /// `sqs:ChangeMessageVisibility` on the queue. With an outbox, it also needs `dynamodb:Scan` on the
@@ -110,7 +109,8 @@ impl<B: Send + 'static> Worker<B> {
     ///
     /// A batch has up to 10 messages, or fewer if the service's
     /// [`concurrency`](SqsService::concurrency) is lower. A poller receives its next batch only
-    /// when all messages of the last one have ended, so add pollers if some messages are slow.
+    /// when all messages of the previous one have finished, so add pollers if some messages are
+    /// slow.
     ///
     /// On a FIFO queue, a slow message also holds up the other message groups of its batch, and
     /// more pollers do not change that. With a `concurrency` of 1, a batch has only one message.
@@ -119,29 +119,29 @@ impl<B: Send + 'static> Worker<B> {
         self
     }
 
-    /// Ends the worker with an error once all polls have failed for this long, for example because
+    /// Stops the worker with an error once all polls have failed for this long, for example because
     /// its access key was deleted. By default, the worker keeps trying.
     ///
-    /// Use it if a supervisor such as ECS or Kubernetes restarts the process, and tells you so.
+    /// Use it if a supervisor such as ECS or Kubernetes restarts the process and notifies you.
     pub fn give_up_after(mut self, time: Duration) -> Self {
         self.give_up_after = Some(time);
         self
     }
 
-    /// Leaves the job of the outbox's [relay](crate::Outbox::relay) to another process. If no
-    /// relay ever runs, transactions that send messages fail after 15 minutes.
+    /// Leaves the outbox's [relay](crate::Outbox::relay) to another process. If no relay ever runs,
+    /// transactions that send messages fail after 15 minutes.
     #[cfg(feature = "outbox")]
     pub fn without_relay(mut self) -> Self {
         self.runs_relay = false;
         self
     }
 
-    /// Processes messages until the process gets SIGTERM or Ctrl-C, and then stops as
+    /// Processes messages until the process receives SIGTERM or Ctrl-C, and then stops as
     /// [`run_until`](Self::run_until) does.
     ///
     /// # Errors
     ///
-    /// Those of [`run_until`](Self::run_until).
+    /// The same as for [`run_until`](Self::run_until).
     pub async fn run(self) -> Result<(), Error> {
         let termination = termination().map_err(|error| {
             Error::new(
@@ -153,19 +153,19 @@ impl<B: Send + 'static> Worker<B> {
         self.run_until(termination).await
     }
 
-    /// Processes messages until `shutdown` completes. The worker then sends no new poll, and
+    /// Processes messages until `shutdown` completes. The worker then starts no new polls, and
     /// finishes its running batches and those that its open polls still receive. That takes up to 5
     /// seconds longer than the [`timeout`](Self::timeout).
     ///
-    /// A FIFO message that waits for earlier ones goes back to the queue if it would not get its
-    /// whole time. The manual has the details in `docs/worker.md#stop-the-worker`.
+    /// A FIFO message that waits for earlier ones is returned to the queue if it would not get its
+    /// full timeout. For details, see `docs/worker.md#stop-the-worker`.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Configuration`] if a setting is invalid, if SQS can't be reached at the start,
-    /// if the queue does not exist or may not be used, or after
-    /// [`give_up_after`](Self::give_up_after). After any other error of SQS, the worker logs it,
-    /// backs off and polls again.
+    /// [`ErrorKind::Configuration`] if a setting is invalid, if SQS can't be reached at startup, if
+    /// the queue does not exist or access to it is denied, or after
+    /// [`give_up_after`](Self::give_up_after). The worker logs any other SQS error, backs off and
+    /// polls again.
     pub async fn run_until(self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
         let stop = Stop::new(Arc::clone(self.clock()));
         let listening = pin!(async {

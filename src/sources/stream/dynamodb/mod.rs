@@ -52,17 +52,19 @@ const EXPIRY: &str = "dynamodb.amazonaws.com";
 impl Idempotency {
     /// Turns a handler of changes to a DynamoDB table into a service for `lambda_runtime::run`.
     ///
-    /// Each change takes effect once, and the changes of one item run in order. The default key is
-    /// the stream record's `eventID`. The stream needs the view type `NEW_AND_OLD_IMAGES`. The
-    /// manual has more in `docs/streams.md`.
+    /// Each change takes effect once, and changes to the same item run in order. The default key is
+    /// the stream record's `eventID`. The stream needs the view type `NEW_AND_OLD_IMAGES`. For
+    /// details, see `docs/streams.md`.
     ///
     /// The crate decodes items in the form in which `aws_sdk_dynamodb` and `serde_dynamo` write
-    /// them. `docs/handlers.md#dynamodbs-types-in-rust` has the field that keeps a decimal, a long number, a set or binary
-    /// data. If your type cannot hold an attribute, the stream record fails with an error that
-    /// names the attribute. To copy a whole item, take it from [`DynamoDbRecord::new_image`].
+    /// them. `docs/types.md` shows how to declare a field that preserves a decimal, a long number,
+    /// a set or binary data. If your type cannot hold an attribute, the stream record fails with an
+    /// error that names the attribute. To copy a whole item, take it from
+    /// [`DynamoDbRecord::new_image`].
     ///
     /// This handler sums the orders that exist in the table. An order that
-    /// [expires](DynamoDbRecord::is_expiry) arrives as `Change::Remove`, so it leaves the total:
+    /// [expires](DynamoDbRecord::is_expiry) arrives as `Change::Remove`, so it is subtracted from
+    /// the total:
     ///
     /// ```no_run
     /// use lambda_idempotency::stream::{Change, Changed};
@@ -112,9 +114,9 @@ impl Idempotency {
 }
 
 impl<B> StreamService<B, DynamoDbRecord> {
-    /// Makes one attribute of the table's primary key the ordering key. By default, only the
-    /// changes of one item run in order. With the name of the partition key, the changes of all
-    /// items that share its value run in the order of the batch, such as the events of one job.
+    /// Makes one attribute of the table's primary key the ordering key. By default, only changes to
+    /// the same item run in order. If you pass the name of the partition key, changes to all items
+    /// that share its value run in batch order, such as the events of one job.
     ///
     /// ```
     /// # use lambda_idempotency::stream::{DynamoDbRecord, StreamService};
@@ -123,10 +125,10 @@ impl<B> StreamService<B, DynamoDbRecord> {
     /// # }
     /// ```
     ///
-    /// DynamoDB does not promise that order, and the mapping's `ParallelizationFactor` has to stay at
-    /// 1: see `docs/streams.md#choose-the-order`.
+    /// DynamoDB does not guarantee that order, and the event source mapping's
+    /// `ParallelizationFactor` must stay at 1: see `docs/streams.md#choose-the-order`.
     ///
-    /// If `attribute` is not a part of the primary key, each invocation fails with
+    /// If `attribute` is not part of the primary key, each invocation fails with
     /// [`ErrorKind::Configuration`] before anything runs.
     #[must_use]
     pub fn order_by(mut self, attribute: impl Into<String>) -> Self {
@@ -158,7 +160,7 @@ pub struct DynamoDbRecord {
 }
 
 impl DynamoDbRecord {
-    /// Returns the unique id that DynamoDB has given to this stream record.
+    /// Returns the unique id that DynamoDB assigned to this stream record.
     pub fn event_id(&self) -> Option<&str> {
         self.event_id.as_deref()
     }
@@ -179,7 +181,7 @@ impl DynamoDbRecord {
         self.changed_at
     }
 
-    /// Returns whether DynamoDB deleted the item because its time to live had ended.
+    /// Returns whether DynamoDB deleted the item because its time to live (TTL) had expired.
     ///
     /// In a global table, this is [true only in the Region][ttl] where the item expired. The other
     /// Regions see an ordinary deletion. See `docs/streams.md#if-items-expire`.
@@ -193,9 +195,9 @@ impl DynamoDbRecord {
     /// was removed.
     ///
     /// Use it to copy an item with all its types and digits. Your handler can then take a
-    /// `Changed<serde::de::IgnoredAny>`, as in `docs/by-version.md#copy-a-table-from-its-stream`. If
-    /// the event has an image that is no valid item, the stream record fails before your handler
-    /// runs.
+    /// `Changed<serde::de::IgnoredAny>`, as in `docs/by-version.md#copy-a-table-from-its-stream`.
+    /// If the event has an image that is not a valid item, the stream record fails before your
+    /// handler runs.
     pub fn new_image(&self) -> Option<HashMap<String, AttributeValue>> {
         exact_image(self.new.as_deref()?)
     }

@@ -31,9 +31,9 @@ struct Parked {
 impl DynamoDbRecord {
     /// Restores a stream record from its item in the parking table, so that you can reprocess it.
     /// Pass the item to [`join_parked`](crate::stream::join_parked) first, because large images are
-    /// stored in further items. The record has both images, its ids, the table, the time and `is_expiry`.
-    /// [`Change::from_parked`] decodes the message's body, and
-    /// `docs/parking.md#reprocess-a-change-of-a-dynamodb-item` has the whole program.
+    /// stored in additional items. The record has both images, its ids, the table, the time and
+    /// `is_expiry`. [`Change::from_parked`] decodes the message's body, and
+    /// `docs/parking.md#reprocess-a-change-of-a-dynamodb-item` has the complete program.
     ///
     /// # Errors
     ///

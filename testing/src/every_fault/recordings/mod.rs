@@ -33,8 +33,8 @@ use crate::{Mode, Sandbox, SqsMessage, Stream, TestError};
 
 const ADD_RECORDING: &str = "ADD_RECORDING";
 
-/// A test that fails if a deployment would make your function repeat or strand its work. Get it from
-/// [`Sandbox::recordings`].
+/// A test that fails if a deployment would make your function repeat its work or leave it
+/// unfinished. Get it from [`Sandbox::recordings`].
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Recordings {
@@ -46,14 +46,14 @@ impl Sandbox {
     /// Tests that your function continues the work of each recording in this directory. Give each
     /// function its own directory. `cargo test` resolves a relative path from your package's folder.
     ///
-    /// A *recording* is a file that you commit. It holds the inputs of a test, and the tables as one
-    /// version of your code leaves them: after a crash before each write, and at the end. The kit loads
-    /// each of these moments over this sandbox's items, lets the leases end, and delivers the
-    /// *recorded* inputs to today's code.
+    /// A *recording* is a file that you commit. It holds the inputs of a test, and the tables as
+    /// one version of your code leaves them: after a crash before each write, and at the end. The
+    /// test kit loads each of these snapshots over this sandbox's items, lets the leases expire,
+    /// and delivers the *recorded* inputs to the current code.
     ///
-    /// `ADD_RECORDING=1 cargo test` checks all recordings, and then adds one of today's code with
-    /// today's inputs, unless an equal one exists. It never changes or deletes a file. The manual has
-    /// more in `docs/changing.md`.
+    /// `ADD_RECORDING=1 cargo test` checks all recordings, and then records the current code with
+    /// the current inputs, unless an identical recording exists. It never changes or deletes a
+    /// file. For details, see `docs/changing.md`.
     ///
     /// ```no_run
     /// # use lambda_idempotency::{HandlerError, Key, Message};
@@ -72,10 +72,10 @@ impl Sandbox {
     ///
     /// # Edge cases
     ///
-    /// - An attribute that only today's seed of an item has is kept, as after a backfill. Recorded
-    ///   items of a table that the sandbox no longer has are left out.
-    /// - If your handler stores a random value or the real time, no two recordings are equal, so
-    ///   `ADD_RECORDING=1` always adds one.
+    /// - An attribute that only the current seed of an item has is kept, as after a backfill.
+    ///   Recorded items of a table that the sandbox no longer has are ignored.
+    /// - If your handler stores a random value or the real time, no two recordings are identical,
+    ///   so `ADD_RECORDING=1` always adds one.
     pub fn recordings(&self, directory: impl Into<PathBuf>) -> Recordings {
         Recordings {
             sandbox: self.clone(),
@@ -89,12 +89,13 @@ impl Recordings {
     ///
     /// # Errors
     ///
-    /// If, compared with the recorded code, today's code:
+    /// If, compared with the recorded code, the current code:
     ///
     /// - does not reach a recorded idempotency record
-    /// - fails, parks, skips or refuses another input
-    /// - repeats a call in doubt with a different key, or with different numbers in its answer
-    /// - writes again for finished inputs, where one of the two keeps no records
+    /// - fails, parks, skips or rejects an additional input
+    /// - repeats a call whose outcome is unknown with a different key, or with different numbers in
+    ///   its answer
+    /// - writes again for finished inputs, if one of the two versions keeps no records
     ///
     /// Also if there is no recording, if one can't be read, or if the sandbox has
     /// [`real_time`](crate::SandboxBuilder::real_time).
@@ -117,7 +118,7 @@ impl Recordings {
     ///
     /// # Errors
     ///
-    /// Those of [`run`](Self::run).
+    /// The same as for [`run`](Self::run).
     pub async fn run_events<S, E>(
         self,
         function: impl Fn(Sandbox) -> Result<S, TestError>,
@@ -136,7 +137,7 @@ impl Recordings {
     ///
     /// # Errors
     ///
-    /// Those of [`run`](Self::run).
+    /// The same as for [`run`](Self::run).
     pub async fn run_stream<S, E>(
         self,
         function: impl Fn(Sandbox) -> Result<S, TestError>,
@@ -152,14 +153,14 @@ impl Recordings {
 
     /// Tests an HTTP service or a router.
     ///
-    /// Each recorded request gets the URI and the extensions of today's request in its position,
-    /// because the sender of a webhook retries at the address that you gave it last. So add new
-    /// requests at the end. If today's list is shorter, the remaining requests keep their recorded
-    /// URIs, and have no extensions.
+    /// Each recorded request gets the URI and the extensions of the current request at the same
+    /// position, because the sender of a webhook retries at the address that you gave it last. So
+    /// add new requests at the end. If the current list is shorter, the remaining requests keep
+    /// their recorded URIs, and have no extensions.
     ///
     /// # Errors
     ///
-    /// Those of [`run`](Self::run), or if a header or a body is not UTF-8.
+    /// The same as for [`run`](Self::run). It also fails if a header or a body is not UTF-8.
     pub async fn run_requests<S, B, R>(
         self,
         function: impl Fn(Sandbox) -> Result<S, TestError>,
