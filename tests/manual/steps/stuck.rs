@@ -1,4 +1,4 @@
-//! The cure of "A message is stuck on a step" in `docs/operating.md`.
+//! The procedure of "A message is stuck on a step" in `docs/charges.md`.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

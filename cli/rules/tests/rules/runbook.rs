@@ -1,4 +1,4 @@
-//! Each SAM template that we offer has what `docs/operating.md` relies on.
+//! Each SAM template that we offer has what `docs/operating.md` and `docs/charges.md` rely on.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -137,7 +137,7 @@ fn each_stack_can_be_operated() {
         }
     }
 
-    let runbook = file("docs/operating.md");
+    let runbook = [file("docs/operating.md"), file("docs/charges.md")].concat();
     let calls = runbook.split("$(output ").skip(1);
     let read = BTreeSet::from_iter(calls.filter_map(|rest| rest.split(')').next()));
     assert_eq!(checked, read);
