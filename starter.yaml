@@ -1,4 +1,4 @@
-# Deploys the function of README.md or docs/converting.md behind a queue. Set `Binary` to the name of your binary.
+# Deploys the function from README.md or docs/converting.md behind a queue. Set `Binary` to the name of your binary.
 # It has only the settings that keep messages from being lost or applied twice. template.yaml has more alarms, a dashboard,
 # a FIFO queue, and the reason for each number.
 AWSTemplateFormatVersion: "2010-09-09"
@@ -12,7 +12,7 @@ Resources:
       RedrivePolicy: { deadLetterTargetArn: !GetAtt DeadLetterQueue.Arn, maxReceiveCount: 5 }
   DeadLetterQueue:
     Type: AWS::SQS::Queue
-    Properties: { MessageRetentionPeriod: 1209600 } # 14 days to look at what failed
+    Properties: { MessageRetentionPeriod: 1209600 } # 14 days to investigate failures
   DeadLetterAlarm: # both alarms only show in CloudWatch; to be notified, add AlarmActions with your SNS topic
     Type: AWS::CloudWatch::Alarm
     Properties:
@@ -34,14 +34,14 @@ Resources:
       Statistic: Maximum
       Period: 300
       EvaluationPeriods: 1
-      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
+      Threshold: 86400 # one day, so that a `retry_after` delay does not trigger the alarm
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
   Function:
     Type: AWS::Serverless::Function
     Metadata: { BuildMethod: rust-cargolambda, BuildProperties: { Binary: bookkeeper } }
     Properties:
-      Runtime: provided.al2023 # for x86_64; on ARM Linux, Cargo.toml has to say so: see docs/deploying.md
+      Runtime: provided.al2023 # for x86_64; on ARM Linux, Cargo.toml must say so: see docs/deploying.md
       Handler: bootstrap
       CodeUri: .
       Timeout: 30
@@ -50,7 +50,7 @@ Resources:
       Environment:
         Variables:
           IDEMPOTENCY_TABLE: !Ref Records
-          QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES: !GetAtt Queue.Arn # other queues are refused
+          QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES: !GetAtt Queue.Arn # other queues are rejected
       Policies:
         - Version: "2012-10-17"
           Statement:
@@ -83,13 +83,13 @@ Resources:
   Accounts: # the partition key of a SimpleTable is the string `id`
     { Type: AWS::Serverless::SimpleTable, Properties: { TableName: accounts } }
   Logs: { Type: AWS::Logs::LogGroup, Properties: { RetentionInDays: 30 } }
-  Failures: # Lambda's metric Errors does not count failed messages, so put an alarm on this metric
+  Failures: # Lambda's Errors metric does not count failed messages, so put an alarm on this metric
     Type: AWS::Logs::MetricFilter
     Properties:
       LogGroupName: !Ref Logs
       FilterPattern: '{ $.fields.outcome = "failed" }'
       MetricTransformations: [{ MetricNamespace: bookkeeper, MetricName: Failures, MetricValue: "1" }]
-Outputs: # the commands of the runbook, docs/operating.md, read these
+Outputs: # the commands in the runbook (docs/operating.md) read these
   QueueUrl: { Value: !Ref Queue }
   DeadLetterQueueUrl: { Value: !Ref DeadLetterQueue }
   DeadLetterQueueArn: { Value: !GetAtt DeadLetterQueue.Arn }

@@ -3,7 +3,7 @@ Transform: AWS::Serverless-2016-10-31
 Description: >-
   A Lambda function in Rust behind an SQS queue, in which each message takes effect once.
 
-# Each number has its reason next to it. After a change of one, this names the others that depend on it:
+# Each number has its reason next to it. If you change one, this command lists the others that depend on it:
 # `cargo run -p lambda-idempotency-cli -- check template.yaml`.
 
 Metadata:
@@ -19,12 +19,12 @@ Metadata:
 Parameters:
   Architecture:
     Type: String
-    Default: arm64 # the cheaper one for the same work
+    Default: arm64 # cheaper for the same work
     AllowedValues: [arm64, x86_64]
     Description: The processor that the function is built for; pass the same to `sam build`.
   FunctionTimeout:
-    Type: String # a key of Mappings, where LocalStack does not find a Number
-    Default: "30" # the library's default without a deadline, and ample for a batch of 10
+    Type: String # used as a key in Mappings, where LocalStack can't look up a Number
+    Default: "30" # the crate's default without a deadline, and ample for a batch of 10
     # A list, because CloudFormation can't calculate: the times that depend on it are in Mappings.
     # 1800 s is Lambda's limit. On Lambda Managed Instances the limit is 5400 s: add that here and in
     # Mappings.
@@ -32,19 +32,19 @@ Parameters:
     Description: Seconds in which a batch must be done. Then Lambda ends the function.
   BatchSize:
     Type: Number
-    Default: 10 # also the number of messages that the library runs at once
+    Default: 10 # also the number of messages that the crate processes concurrently
     MinValue: 1
     MaxValue: 10000 # Lambda's limit for a standard queue
     Description: The largest number of messages in one invocation. More than 10 need a BatchingWindow.
   BatchingWindow:
     Type: Number
-    Default: 0 # a message is handled at once
+    Default: 0 # a message is handled immediately
     MinValue: 0
     MaxValue: 300 # Lambda's limit; Mappings allow for it
     Description: Seconds that Lambda waits for a batch to fill. Not for the FIFO queue.
   MaximumConcurrency:
     Type: Number
-    Default: 10 # enough to see concurrency; a new account's quota of concurrent executions can be lower
+    Default: 10 # enough to see concurrency; a new account's concurrency quota can be lower
     MinValue: 2 # Lambda's limits
     MaxValue: 1000
     Description: The largest number of concurrent invocations for the standard queue.
@@ -55,7 +55,7 @@ Parameters:
     Description: Whether to add a FIFO queue, and the same function behind it.
   RetryControl:
     Type: String
-    Default: "false" # the queue's visibility timeout and its count of receives do for most functions
+    Default: "false" # the queue's visibility timeout and maxReceiveCount are enough for most functions
     AllowedValues: ["true", "false"]
     Description: Whether the function sets when a message comes back, and sends permanent failures to the dead-letter queue.
   DeletionProtection:
@@ -65,7 +65,7 @@ Parameters:
     Description: Whether the tables refuse to be deleted. Deploy with false before `sam delete`.
   LogRetentionDays:
     Type: Number
-    Default: 30 # longer than a message of the standard queue lives (28 days; FIFO 42), so the log covers its whole life
+    Default: 30 # longer than a message's lifetime on the standard queue (28 days; FIFO 42), so the log covers all of it
     AllowedValues: [1, 3, 5, 7, 14, 30, 60, 90, 180, 365] # some of the values that CloudWatch Logs allows
     Description: Days after which log lines are deleted.
   AlarmTopicArn:
@@ -74,12 +74,12 @@ Parameters:
     Description: An SNS topic that receives alarms. Without one, alarms only show in CloudWatch.
   SimulateFailures:
     Type: String
-    Default: "false" # otherwise a message could end the function's process
+    Default: "false" # otherwise a message could kill the function's process
     AllowedValues: ["true", "false"]
     Description: Whether messages may ask for failures that end the process. For tests only.
 
 Rules:
-  # Lambda refuses it too, but only after half of the stack is deployed.
+  # Lambda rejects this too, but only after half of the stack is deployed.
   LargeBatchesNeedAWindow:
     RuleCondition: !Equals [!Ref BatchingWindow, "0"]
     Assertions:
@@ -93,10 +93,10 @@ Mappings:
     # recommends, so that Lambda can retry after a throttle without a second receive. On the
     # standard queue it includes the longest batching window (300), because the message is hidden
     # while Lambda waits for others.
-    # FifoVisibility includes no window: this template's FIFO mapping has none, and a failed message
-    # blocks its whole group for this long.
-    # OldestMessageAlarm is 2 x Visibility, so that a message that is done by its second receive
-    # does not fire it.
+    # FifoVisibility includes no window: this template's FIFO event source mapping has none, and a
+    # failed message blocks its whole group for this long.
+    # OldestMessageAlarm is 2 x Visibility, so that a message that succeeds on its second receive
+    # does not trigger the alarm.
     "2": { Visibility: 312, FifoVisibility: 12, OldestMessageAlarm: 624 }
     "10": { Visibility: 360, FifoVisibility: 60, OldestMessageAlarm: 720 }
     "30": { Visibility: 480, FifoVisibility: 180, OldestMessageAlarm: 960 }
@@ -118,8 +118,8 @@ Globals:
     CodeUri: .
     Architectures: [!Ref Architecture]
     Timeout: !Ref FunctionTimeout
-    # Lambda allots CPU by memory, and the minimum of 128 MB gives a fourteenth of one: the TLS
-    # handshakes of a cold start would be slow.
+    # Lambda allocates CPU in proportion to memory. The minimum of 128 MB gives a fourteenth of a vCPU,
+    # so the TLS handshakes of a cold start would be slow.
     MemorySize: 256
     Tracing: Active
     Environment:
@@ -143,7 +143,7 @@ Resources:
       RedrivePolicy:
         deadLetterTargetArn: !GetAtt DeadLetterQueue.Arn
         # AWS recommends at least 5, because throttles and crashes of other messages in the batch use up
-        # receives too. More would keep a message that can never succeed for longer.
+        # receives too. More would keep a poison message, which can never succeed, in the queue for longer.
         maxReceiveCount: 5
 
   DeadLetterQueue:
@@ -167,13 +167,13 @@ Resources:
         LogGroup: !Ref PaymentsLogs
         LogFormat: JSON
         # One line per message; DEBUG adds the AWS SDK's. Not WARN or ERROR: Lambda treats a line without
-        # a time, such as the runtime crate's, as INFO, and would drop the failures too.
+        # a timestamp, such as the runtime crate's, as INFO, and would drop the failures too.
         ApplicationLogLevel: INFO
         SystemLogLevel: INFO # Lambda's own report of each invocation
       Environment:
         Variables:
-          # The function can't see the FunctionResponseTypes below, so it refuses a batch from any
-          # queue that is not named here. Name a queue only once its mapping has that setting.
+          # The function can't see the FunctionResponseTypes below, so it rejects a batch from any
+          # queue that is not listed here. List a queue only once its event source mapping has that setting.
           QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES: !GetAtt Queue.Arn
       Events:
         Queue:
@@ -182,10 +182,10 @@ Resources:
             Queue: !GetAtt Queue.Arn
             BatchSize: !Ref BatchSize
             MaximumBatchingWindowInSeconds: !Ref BatchingWindow
-            # Without it Lambda ignores the list of failures and deletes every message.
+            # Without this, Lambda ignores the partial batch response and deletes every message.
             FunctionResponseTypes: [ReportBatchItemFailures]
-            # Here and not as reserved concurrency: that refuses messages after they were received,
-            # which uses up a receive.
+            # Use this instead of reserved concurrency, which throttles messages after they are received
+            # and so uses up a receive.
             ScalingConfig:
               MaximumConcurrency: !Ref MaximumConcurrency
 
@@ -216,7 +216,7 @@ Resources:
                 Action: [logs:CreateLogStream, logs:PutLogEvents]
                 Resource: !GetAtt PaymentsLogs.Arn
 
-  # The library's calls to SQS, only with RetryControl.
+  # The crate's calls to SQS, only with RetryControl.
   RetryPolicy:
     Type: AWS::IAM::Policy
     Condition: HasRetryControl
@@ -261,7 +261,7 @@ Resources:
     Metadata:
       BuildMethod: rust-cargolambda
       BuildProperties:
-        Binary: payments # the same: the library recognizes a FIFO queue by a message's source
+        Binary: payments # the same binary: the crate recognizes a FIFO queue by a message's source
     Properties:
       Description: Books each payment of the FIFO queue once, in the order of its group.
       Role: !GetAtt FifoPaymentsRole.Arn
@@ -338,14 +338,14 @@ Resources:
       PolicyDocument:
         Version: "2012-10-17"
         Statement:
-          # The library's calls. TransactWriteItems has no action: each write in it needs the action of
-          # that write.
+          # The crate's own requests. TransactWriteItems has no IAM action: each write in it needs the
+          # action for that kind of write.
           - Effect: Allow
             Action:
               - dynamodb:PutItem # claim
               - dynamodb:UpdateItem # commit
               - dynamodb:DeleteItem # release
-              - dynamodb:GetItem # a refused claim or release whose answer does not show the record
+              - dynamodb:GetItem # a rejected claim or release whose response does not include the record
               # With `.group(…)` and the default claim, also dynamodb:PartiQLInsert and dynamodb:BatchGetItem
             Resource: !GetAtt IdempotencyTable.Arn
           # The writes of the handler's transaction: yours will differ.
@@ -377,9 +377,9 @@ Resources:
         PointInTimeRecoveryEnabled: true
       DeletionProtectionEnabled: !Ref DeletionProtection
       TimeToLiveSpecification:
-        AttributeName: expiration # the library's default; DynamoDB deletes expired records for free
+        AttributeName: expiration # the crate's default; DynamoDB deletes expired records for free
         Enabled: true
-      # Don't use a global table with strong consistency (MRSC): it refuses transactions and has no TTL.
+      # Don't use a global table with strong consistency (MRSC): it supports neither transactions nor TTL.
       # With eventual consistency, let only one Region write.
 
   # The sample's own tables. Yours will differ.
@@ -428,8 +428,8 @@ Resources:
     Properties:
       RetentionInDays: !Ref LogRetentionDays
 
-  # Lambda counts a failure that is returned as a list as a success, and never raises Errors. The
-  # outcomes therefore come from the log.
+  # Lambda counts a partial batch response as a success, so failed messages never show in its Errors
+  # metric. The outcomes therefore come from the log.
   FailedOutcomes:
     Type: AWS::Logs::MetricFilter
     Properties:
@@ -456,7 +456,7 @@ Resources:
           Unit: Count
 
   # ---------------------------------------------------------------- alarms
-  # docs/operating.md says what to do about each. No data is no alarm, because an idle queue has no metrics.
+  # docs/operating.md says what to do about each. Missing data is not breaching, because an idle queue has no metrics.
 
   DeadLetterAlarm:
     Type: AWS::CloudWatch::Alarm
@@ -466,7 +466,7 @@ Resources:
       MetricName: ApproximateNumberOfMessagesVisible
       Dimensions: [{ Name: QueueName, Value: !GetAtt DeadLetterQueue.QueueName }]
       Statistic: Maximum
-      # One message is enough, because it now waits for a person. A minute is the shortest period that
+      # One message is enough, because it now needs an operator. A minute is the shortest period that
       # SQS reports.
       Period: 60
       EvaluationPeriods: 1
@@ -501,8 +501,8 @@ Resources:
       MetricName: Errors
       Dimensions: [{ Name: FunctionName, Value: !Ref PaymentsFunction }]
       Statistic: Sum
-      # One is enough: failed messages don't count here, so this is a crash, a timeout, or a wrong
-      # configuration, and it costs the whole batch a receive.
+      # One is enough: failed messages don't count here, so this is a crash, a timeout, or a
+      # misconfiguration, and it costs the whole batch a receive.
       Period: 60
       EvaluationPeriods: 1
       Threshold: 0
@@ -518,8 +518,8 @@ Resources:
       MetricName: Throttles
       Dimensions: [{ Name: FunctionName, Value: !Ref PaymentsFunction }]
       Statistic: Sum
-      # MaximumConcurrency should leave none, and each uses up receives. Two of five minutes, because
-      # Lambda retries on its own.
+      # MaximumConcurrency should prevent throttles, and each one uses up receives. The alarm needs two
+      # out of five minutes, because Lambda retries on its own.
       Period: 60
       EvaluationPeriods: 5
       DatapointsToAlarm: 2
@@ -600,8 +600,8 @@ Resources:
       Namespace: !Ref AWS::StackName
       MetricName: FailedOutcomes
       Statistic: Sum
-      # A failure that the next receive resolves should wake no one: two of three periods of five
-      # minutes with failures mean that they continue.
+      # A failure that the next delivery resolves should not page anyone. Failures in two out of three
+      # five-minute periods mean that the problem persists.
       Period: 300
       EvaluationPeriods: 3
       DatapointsToAlarm: 2
@@ -610,8 +610,8 @@ Resources:
       TreatMissingData: notBreaching
       AlarmActions: !If [HasAlarmTopic, [!Ref AlarmTopicArn], !Ref AWS::NoValue]
 
-  # Against the metric's own past, because some are normal. Only with a topic, because each costs as much as three
-  # alarms.
+  # This uses anomaly detection, because some duplicates are normal. It exists only with a topic, because such an
+  # alarm costs as much as three ordinary ones.
   DuplicatesAlarm:
     Type: AWS::CloudWatch::Alarm
     Condition: HasAlarmTopic
@@ -657,7 +657,7 @@ Resources:
       AlarmActions: [!Ref AlarmTopicArn]
 
   # ---------------------------------------------------------------- dashboard
-  # docs/logs.md explains each metric. Those of the function come from its log, both functions' together.
+  # docs/logs.md explains each metric. The function metrics come from the logs, combined for both functions.
 
   Dashboard:
     Type: AWS::CloudWatch::Dashboard

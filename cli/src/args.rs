@@ -1,4 +1,4 @@
-//! The arguments of the command.
+//! The arguments of the CLI.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::keys::KeyPlace;
 /// How long a message is hidden from other readers while its queue is read.
 pub(crate) const DEFAULT_HIDE_SECONDS: i32 = 300;
 
-/// Checks deployments, redrives dead letters, and shows idempotency records.
+/// Checks deployments, redrives dead-letter queues (DLQs), and shows idempotency records.
 #[derive(Debug, Parser)]
 #[command(name = "lambda-idempotency", version, after_help = short(COMMANDS), after_long_help = long(COMMANDS))]
 pub(crate) struct Arguments {
@@ -31,22 +31,22 @@ pub(crate) enum Command {
     /// Checks deployed functions with their queues, tables and roles; changes nothing
     #[command(after_help = short(RULES), after_long_help = long(RULES))]
     Doctor(Doctor),
-    /// Checks CloudFormation and SAM templates, by the same rules as `doctor`
+    /// Checks CloudFormation and SAM templates with the same rules as `doctor`
     #[command(after_help = short(RULES), after_long_help = long(RULES))]
     Check(Check),
-    /// Tells for each dead letter whether it is done or would run; changes nothing
+    /// Reports whether each DLQ message is done or would run; changes nothing
     #[command(after_help = short(VERDICTS), after_long_help = long(VERDICTS))]
     #[command(
         override_usage = "lambda-idempotency replay-check QUEUE --table NAME --consumer NAME --key PLACE [OPTIONS]"
     )]
     ReplayCheck(ReplayCheck),
-    /// Moves dead letters back to their queue, unless they are done or in doubt
+    /// Moves DLQ messages back to their queue, unless they are done or in doubt
     #[command(after_help = short(MOVES), after_long_help = long(MOVES))]
     #[command(
         override_usage = "lambda-idempotency redrive QUEUE --table NAME --consumer NAME --key PLACE [OPTIONS]"
     )]
     Redrive(Redrive),
-    /// Prints dead letters as JSON lines, or saves and deletes them
+    /// Prints DLQ messages as JSON lines, or saves and deletes them
     #[command(after_help = short(LETTERS), after_long_help = long(LETTERS))]
     Letters(Letters),
     /// Shows the idempotency records of keys, or the unfinished ones
@@ -55,17 +55,17 @@ pub(crate) enum Command {
     /// Lists the records of an idempotency table
     #[command(after_help = short(STATES), after_long_help = long(STATES))]
     List(List),
-    /// Deletes records, so that their messages run again when they come back
+    /// Deletes records, so that their messages run again if they are redelivered
     #[command(after_help = short(FORGET), after_long_help = long(FORGET))]
     Forget(Forget),
-    /// Stores a provider's answer as the result of a step, or lets the step call again
+    /// Stores a provider's response as a step's result, or lets the step call again
     #[command(after_help = short(RESOLVE), after_long_help = long(RESOLVE))]
     #[command(
         override_usage = "lambda-idempotency resolve KEY --table NAME --step NAME --result JSON [OPTIONS]\n       \
         lambda-idempotency resolve KEY... --table NAME --call-again [OPTIONS]"
     )]
     Resolve(Resolve),
-    /// Settles many steps in doubt from the provider's export of its charges
+    /// Resolves many steps in doubt from the provider's export of charges
     #[command(after_help = short(RECONCILE), after_long_help = long(RECONCILE))]
     #[command(
         override_usage = "lambda-idempotency reconcile FILE --count N --paid STATUS --table NAME --consumer NAME\n       \
@@ -125,7 +125,7 @@ pub(crate) struct ReportOptions {
     /// Prints JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Exits with 1 from this level on: warn or fail
+    /// Exits with 1 at or above this level: warn or fail
     #[arg(long, value_enum, default_value_t = FailOn::Fail)]
     #[arg(value_name = "LEVEL", hide_possible_values = true)]
     pub(crate) fail_on: FailOn,
@@ -138,14 +138,14 @@ pub(crate) struct Function {
     #[arg(long, value_name = "NAME", env = "IDEMPOTENCY_TABLE")]
     #[arg(help_heading = AS_IN_THE_FUNCTION)]
     pub(crate) table: String,
-    /// The name that the function gives to `consumer`
+    /// The name that the function passes to `consumer`
     #[arg(long, value_name = "NAME")]
     #[arg(help_heading = AS_IN_THE_FUNCTION)]
     pub(crate) consumer: String,
     /// Where the key is: body:/POINTER, attribute:NAME, message-id, ...
     ///
     /// The other places are sns-message-id and event-bridge-id. For a key of several parts,
-    /// repeat the option in the order that the function has.
+    /// repeat the option in the same order as in the function.
     #[arg(long, value_name = "PLACE", required = true)]
     #[arg(help_heading = AS_IN_THE_FUNCTION, verbatim_doc_comment)]
     pub(crate) key: Vec<KeyPlace>,
@@ -155,19 +155,19 @@ pub(crate) struct Function {
     #[arg(long, value_enum)]
     #[arg(value_name = "KIND", hide_possible_values = true, help_heading = AS_IN_THE_FUNCTION, verbatim_doc_comment)]
     pub(crate) envelope: Option<Wrapping>,
-    /// The pointer that the function gives to `fingerprint_at`
+    /// The pointer that the function passes to `fingerprint_at`
     ///
-    /// For several pointers, repeat the option in the order that the function has. Without it,
+    /// For several pointers, repeat the option in the same order as in the function. Without it,
     /// whole bodies are compared with the records that have a fingerprint, such as the default one.
     #[arg(long, value_name = "POINTER")]
     #[arg(help_heading = AS_IN_THE_FUNCTION, verbatim_doc_comment)]
     pub(crate) fingerprint_at: Vec<String>,
-    /// Says whether the attribute `OriginalMessageId` is the former id of the dead letter
+    /// Says whether the attribute `OriginalMessageId` is the former id of the DLQ message
     /// itself. Read `explain original-id` first.
     #[arg(long, value_enum)]
     #[arg(hide_short_help = true, help_heading = RECOGNIZED, verbatim_doc_comment)]
     pub(crate) original_id: Option<OriginalId>,
-    /// Continues even if --table, --consumer, --key or --envelope look wrong. The command
+    /// Continues even if --table, --consumer, --key or --envelope look wrong. The CLI
     /// normally stops if they do not match the records or the messages. Use this if the table
     /// is empty because the function has not processed a message yet.
     #[arg(long)]
@@ -177,9 +177,9 @@ pub(crate) struct Function {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OriginalId {
-    /// An earlier version of the crate has set it to the id of this message
+    /// An earlier version of the crate set it to this message's id
     Use,
-    /// A producer or a handler has set it, so other messages may share it
+    /// A producer or a handler set it, so other messages may share it
     Ignore,
 }
 
@@ -205,12 +205,12 @@ impl From<Wrapping> for Envelope {
 /// A queue that is read to its end.
 #[derive(Debug, Args)]
 pub(crate) struct QueueOptions {
-    /// The dead-letter queue: its name, URL or ARN
+    /// The dead-letter queue (DLQ): its name, URL or ARN
     #[arg(value_name = "QUEUE")]
     pub(crate) name: String,
     /// The function's queue, if several share the dead-letter queue
     ///
-    /// Also pass it if `redrive --to` names another queue. Messages of other queues stay.
+    /// Also pass it if `redrive --to` names a different queue. Messages from other queues stay.
     #[arg(long, value_name = "QUEUE")]
     #[arg(verbatim_doc_comment)]
     pub(crate) from: Option<String>,
@@ -220,8 +220,8 @@ pub(crate) struct QueueOptions {
     #[arg(hide_short_help = true, help_heading = WHOSE, verbatim_doc_comment)]
     pub(crate) include_unknown_source: bool,
     /// Hides messages from other readers for this long while the queue is read, or longer if
-    /// the reading takes longer. They become visible at the end and after Ctrl-C. If the
-    /// command is killed, they become visible when this time is over.
+    /// reading takes longer. They become visible at the end and after Ctrl-C. If the CLI is
+    /// killed, they become visible when this time has elapsed.
     #[arg(long, value_name = "SECONDS", default_value_t = DEFAULT_HIDE_SECONDS, value_parser = clap::value_parser!(i32).range(1..=43_200))]
     #[arg(hide_short_help = true, verbatim_doc_comment)]
     pub(crate) hide: i32,
@@ -242,7 +242,7 @@ pub(crate) struct ReplayCheck {
 pub(crate) struct Redrive {
     #[command(flatten)]
     pub(crate) queue: QueueOptions,
-    /// The queue to move to; by default, the one they came from
+    /// The destination queue; by default, the source queue
     ///
     /// Its function must have the same table and consumer, or work is repeated.
     #[arg(long, value_name = "QUEUE")]
@@ -263,7 +263,7 @@ pub(crate) struct Redrive {
     #[arg(hide_short_help = true, help_heading = RECOGNIZED, verbatim_doc_comment)]
     pub(crate) repeat_steps: bool,
     /// Also moves messages whose record has expired, or is unfinished and expires within an
-    /// hour. Their work can be done a second time. Read `explain expired` first.
+    /// hour. Their work can be repeated. Read `explain expired` first.
     #[arg(long)]
     #[arg(hide_short_help = true, help_heading = RECOGNIZED, verbatim_doc_comment)]
     pub(crate) repeat_expired: bool,
@@ -287,7 +287,7 @@ pub(crate) struct Redrive {
 
 #[derive(Debug, Args)]
 pub(crate) struct Letters {
-    /// The dead-letter queue: its name, URL or ARN
+    /// The dead-letter queue (DLQ): its name, URL or ARN
     #[arg(value_name = "QUEUE")]
     pub(crate) queue: String,
     /// The ids of the messages; by default, all messages
@@ -329,10 +329,10 @@ pub(crate) struct Records {
     /// The idempotency table
     #[arg(long, value_name = "NAME", env = "IDEMPOTENCY_TABLE")]
     pub(crate) table: String,
-    /// The name that the function gives to `consumer`
+    /// The name that the function passes to `consumer`
     #[arg(long, value_name = "NAME")]
     pub(crate) consumer: Option<String>,
-    /// The function's retention, such as 7d, to work out a record's age
+    /// The function's retention, such as 7d, to compute a record's age
     ///
     /// A record stores only when it expires. The default is the variable RETENTION_DAYS, if that
     /// is a number. Otherwise it is 60 days.
@@ -366,7 +366,7 @@ pub(crate) struct List {
     #[arg(long, value_enum)]
     #[arg(hide_possible_values = true)]
     pub(crate) status: Option<StatusOption>,
-    /// Lists only records that were written longer ago, such as 15m or 3d
+    /// Lists only records older than this, such as 15m or 3d
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) older_than: Option<Duration>,
     /// Lists only records that were written within this time
@@ -429,7 +429,7 @@ pub(crate) struct Resolve {
     /// The idempotency table
     #[arg(long, value_name = "NAME", env = "IDEMPOTENCY_TABLE")]
     pub(crate) table: String,
-    /// The name that the function gives to `consumer`
+    /// The name that the function passes to `consumer`
     #[arg(long, value_name = "NAME")]
     consumer: Option<String>,
     /// The step, as `show` lists it
@@ -472,10 +472,10 @@ pub(crate) struct Reconcile {
     pub(crate) file: PathBuf,
     /// The number of charges in the provider's unfiltered list
     ///
-    /// Take it from the provider, for the same time as the export. Never count the file's rows.
+    /// Get it from the provider, for the same period as the export. Never count the file's rows.
     #[arg(long, value_name = "N", verbatim_doc_comment)]
     pub(crate) count: usize,
-    /// The status that the file gives a successful charge
+    /// The status of a successful charge in the file
     #[arg(long, value_name = "STATUS")]
     pub(crate) paid: String,
     /// The header of the column id, amount, amount_refunded or status; can be repeated
@@ -493,7 +493,7 @@ pub(crate) struct Reconcile {
     /// A paid step's result, with "$amount" and "$COLUMN" for the row's cells
     #[arg(long, value_name = "JSON")]
     pub(crate) result: String,
-    /// The dead-letter queue: its name, URL or ARN
+    /// The dead-letter queue (DLQ): its name, URL or ARN
     #[arg(long, value_name = "QUEUE", requires_all = ["key", "amount"], help_heading = TO_STORE)]
     pub(crate) queue: Option<String>,
     /// Where the key is, as for `redrive`: body:/POINTER, attribute:NAME, ...
@@ -523,7 +523,7 @@ impl Reconcile {
         self.records.consumer.as_deref().unwrap_or_default()
     }
 
-    /// Returns the settings with which the keys of the dead letters are found.
+    /// Returns the settings with which the keys of the DLQ messages are found.
     pub(crate) fn function(&self) -> Function {
         Function {
             table: self.records.table.clone(),
@@ -539,7 +539,7 @@ impl Reconcile {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Table {
-    /// Creates an on-demand table with time to live, recovery and deletion protection
+    /// Creates an on-demand table with TTL, point-in-time recovery and deletion protection
     ///
     /// If an earlier run was interrupted, it finishes that table.
     Create {
@@ -572,7 +572,7 @@ pub(crate) struct Variables {
     #[arg(long, value_name = "NAME", default_value = "IDEMPOTENCY_TABLE")]
     #[arg(hide_short_help = true, help_heading = VARIABLES)]
     pub(crate) table_variable: String,
-    /// The variable with the retention of records. It counts days, unless its name ends in
+    /// The variable that holds the retention. Its unit is days, unless its name ends in
     /// _SECONDS, _SECS, _MINUTES or _HOURS. If RETENTION_DAYS is missing, 60 days are assumed.
     /// If a variable that you name here is missing, the check does not pass.
     #[arg(long, value_name = "NAME", default_value = "RETENTION_DAYS")]

@@ -1,16 +1,16 @@
-//! The texts that `-h` and `--help` print around the options. Long advice is in the manual, for
+//! The text that `-h` and `--help` print around the options. Long advice is in the manual, for
 //! `explain`.
 
 /// The end of each `-h`.
 const EXIT_CODES: &str =
-    "Exit codes: 0 done, 1 something needs you, 2 the command failed, 3 something was not checked.";
+    "Exit codes: 0 done, 1 needs attention, 2 the command failed, 3 something was not checked.";
 
 /// The end of each `--help`.
 const EXIT_CODES_IN_FULL: &str = "\
 Exit codes:
   0  Done. `replay-check` and `show` only report, so read what they print.
-  1  Something is wrong, the command has declined to do something, or `show` has found no record.
-  2  The arguments are wrong, the queue is empty, or a request to AWS has failed.
+  1  Something is wrong, the CLI declined to do something, or `show` found no record.
+  2  The arguments are wrong, the queue is empty, or a request to AWS failed.
      No message or record was changed, unless the error says so.
   3  Nothing wrong was found, but something could not be checked or read.
 
@@ -36,23 +36,23 @@ pub(crate) const FORGET: &str = "\
 Read `lambda-idempotency explain forget` first: without its record, a message repeats its work.";
 
 pub(crate) const RESOLVE: &str = "\
-The handler believes what you store, so first read docs/operating.md#finish-a-stuck-order";
+The handler trusts what you store, so first read docs/operating.md#finish-a-stuck-order";
 
 pub(crate) const LETTERS: &str = "\
-Never delete the body that has made a call. Of a FIFO queue, only the first messages of each group
+Never delete the body that has made a call. On a FIFO queue, only the first messages of each group
 can be reached. More: docs/operating.md#print-or-delete-dead-letters";
 
 pub(crate) const RECONCILE: &str = "\
-A missing row can charge twice, so first read docs/operating.md#finish-many-orders-at-once";
+A missing row can cause a double charge. First read docs/operating.md#finish-many-orders-at-once";
 
-pub(crate) const TO_STORE: &str = "To store results, which needs the amounts of the dead letters";
+pub(crate) const TO_STORE: &str = "To store results, which needs the amounts in the DLQ messages";
 
 /// The headings of options. Each override answers one of the three questions in `docs/redrive.md`.
-pub(crate) const AS_IN_THE_FUNCTION: &str = "As in your function";
+pub(crate) const AS_IN_THE_FUNCTION: &str = "Your function's settings";
 pub(crate) const WHOSE: &str = "If it is unclear whether a message is this function's";
 pub(crate) const RECOGNIZED: &str = "If the function may not recognize a message";
 pub(crate) const ONLY_BODY: &str = "If a message may not be the only one with its key";
-pub(crate) const VARIABLES: &str = "If your function has other environment variables";
+pub(crate) const VARIABLES: &str = "If your function uses different environment variables";
 
 /// Returns the end of `-h`.
 pub(crate) fn short(hint: &str) -> String {

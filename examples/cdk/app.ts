@@ -11,7 +11,7 @@ import { Queue } from "aws-cdk-lib/aws-sqs";
 const stack = new Stack(new App(), "Bookkeeper");
 
 const deadLetters = new Queue(stack, "DeadLetterQueue", {
-  retentionPeriod: Duration.days(14), // time to look at what failed
+  retentionPeriod: Duration.days(14), // time to investigate failures
 });
 const queue = new Queue(stack, "Queue", {
   visibilityTimeout: Duration.seconds(180), // six times the function's timeout
@@ -28,7 +28,7 @@ waiting.createAlarm(stack, "DeadLetterAlarm", {
 });
 queue.metricApproximateAgeOfOldestMessage().createAlarm(stack, "OldestMessageAlarm", {
   evaluationPeriods: 1,
-  threshold: Duration.days(1).toSeconds(), // so that a delay from `retry_after` wakes no one
+  threshold: Duration.days(1).toSeconds(), // so that a `retry_after` delay does not trigger the alarm
   comparisonOperator: ComparisonOperator.GREATER_THAN_THRESHOLD,
   treatMissingData: TreatMissingData.NOT_BREACHING,
 });
@@ -37,7 +37,7 @@ const records = new TableV2(stack, "Records", {
   tableName: "idempotency",
   partitionKey: { name: "id", type: AttributeType.STRING },
   timeToLiveAttribute: "expiration",
-  // If the records are lost, a message that is delivered again takes effect again.
+  // If the records are lost, a redelivered message takes effect again.
   deletionProtection: true,
   pointInTimeRecoverySpecification: { pointInTimeRecoveryEnabled: true },
 });
@@ -51,7 +51,7 @@ const accounts = new TableV2(stack, "Accounts", {
 });
 
 const logs = new LogGroup(stack, "Logs", { retention: RetentionDays.ONE_MONTH });
-// Lambda's metric Errors does not count failed messages, so put an alarm on this metric.
+// Lambda's Errors metric does not count failed messages, so put an alarm on this metric.
 logs.addMetricFilter("Failures", {
   filterPattern: FilterPattern.stringValue("$.fields.outcome", "=", "failed"),
   metricNamespace: "bookkeeper",
@@ -80,7 +80,7 @@ bookkeeper.addEventSource(source);
 // The function refuses a batch from any queue that is not named here.
 bookkeeper.addEnvironment("QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES", queue.queueArn);
 
-// The commands of the runbook, docs/operating.md, read these.
+// The commands in the runbook (docs/operating.md) read these outputs.
 new CfnOutput(stack, "QueueUrl", { value: queue.queueUrl });
 new CfnOutput(stack, "DeadLetterQueueUrl", { value: deadLetters.queueUrl });
 new CfnOutput(stack, "DeadLetterQueueArn", { value: deadLetters.queueArn });

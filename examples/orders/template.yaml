@@ -3,7 +3,7 @@
 #   sam build
 #   sam deploy
 #
-# Put { "id": "tea", "quantity": 5 } into the table of stock, and send this to the queue of orders:
+# Put { "id": "tea", "quantity": 5 } into the stock table, and send this to the orders queue:
 #
 #   { "order_id": "o-1", "sku": "tea", "quantity": 2, "amount": 900, "card_token": "good" }
 AWSTemplateFormatVersion: "2010-09-09"
@@ -18,7 +18,7 @@ Parameters:
     Description: The architecture that the functions are built for.
   DeletionProtection:
     Type: String
-    Default: "true" # without its records, messages that are done would run again
+    Default: "true" # without its records, completed messages would run again
     AllowedValues: ["true", "false"]
     Description: Whether the idempotency table refuses to be deleted. That also blocks the rollback of a first deployment.
 
@@ -32,7 +32,7 @@ Globals:
     MemorySize: 256
     LoggingConfig: { LogGroup: !Ref Logs, LogFormat: JSON }
 
-# Each function has its own role, because the role that SAM creates may read every queue of the account.
+# Each function has its own role, because the role that SAM creates can read every queue in the account.
 Resources:
   # ---------------------------------------------------------------- the shop
 
@@ -167,9 +167,9 @@ Resources:
         Variables:
           OUTBOX_TABLE: !Ref OutboxTable
       Timeout: 60
-      EventInvokeConfig: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 } # the next minute is the retry
+      EventInvokeConfig: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 } # the next scheduled run is the retry
       Events:
-        # Without OmitName, SAM gives the schedule a fixed name, and a second stack of this template fails to create.
+        # Without OmitName, SAM gives the schedule a fixed name, and creating a second stack from this template fails.
         EachMinute: { Type: ScheduleV2, Properties: { ScheduleExpression: rate(1 minute), OmitName: true } }
 
   RelayRole:
@@ -253,7 +253,7 @@ Resources:
       PointInTimeRecoverySpecification: { PointInTimeRecoveryEnabled: true } # in production, on the other tables too
       DeletionProtectionEnabled: !Ref DeletionProtection # deploy with false before `sam delete`
 
-  OutboxTable: # no time to live, because a row holds messages that are not sent yet
+  OutboxTable: # no TTL, because a row holds unsent messages
     Type: AWS::DynamoDB::Table
     DeletionPolicy: RetainExceptOnCreate # a first deployment that fails leaves no empty table behind
     UpdateReplacePolicy: Retain
@@ -283,7 +283,7 @@ Resources:
       AttributeDefinitions: [{ AttributeName: id, AttributeType: S }]
       KeySchema: [{ AttributeName: id, KeyType: HASH }]
 
-  ChargesTable: # stands for the payment provider
+  ChargesTable: # stands in for the payment provider
     Type: AWS::DynamoDB::Table
     Properties:
       BillingMode: PAY_PER_REQUEST
@@ -296,7 +296,7 @@ Resources:
     Type: AWS::Logs::LogGroup
     Properties: { RetentionInDays: 30 }
 
-  FailedOutcomes: # Lambda's own metric `Errors` leaves failed messages out
+  FailedOutcomes: # Lambda's `Errors` metric does not count failed messages
     Type: AWS::Logs::MetricFilter
     Properties:
       LogGroupName: !Ref Logs
@@ -314,7 +314,7 @@ Resources:
       MetricName: FailedOutcomes
       Statistic: Sum
       Period: 300
-      EvaluationPeriods: 2 # a failure that the next receive resolves should wake no one
+      EvaluationPeriods: 2 # a failure that the next delivery resolves should not page anyone
       Threshold: 0
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
@@ -405,7 +405,7 @@ Resources:
       Statistic: Maximum
       Period: 300
       EvaluationPeriods: 1
-      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
+      Threshold: 86400 # one day, so that a `retry_after` delay does not trigger the alarm
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Alarms]
@@ -420,7 +420,7 @@ Resources:
       Statistic: Maximum
       Period: 300
       EvaluationPeriods: 1
-      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
+      Threshold: 86400 # one day, so that a `retry_after` delay does not trigger the alarm
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Alarms]
@@ -435,7 +435,7 @@ Resources:
       Statistic: Maximum
       Period: 300
       EvaluationPeriods: 1
-      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
+      Threshold: 86400 # one day, so that a `retry_after` delay does not trigger the alarm
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Alarms]
@@ -454,7 +454,7 @@ Outputs:
     Description: Subscribe to this topic to receive the alarms.
     Value: !Ref Alarms
 
-  # The commands of the runbook, docs/operating.md, read these.
+  # The commands in the runbook (docs/operating.md) read these outputs.
   IdempotencyTableName: { Value: !Ref IdempotencyTable }
   LogGroupName: { Value: !Ref Logs }
   QueueUrl: { Value: !Ref OrdersQueue }

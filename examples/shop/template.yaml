@@ -25,7 +25,7 @@ Resources:
       StageName: prod
       Auth:
         UsagePlan:
-          CreateUsagePlan: PER_API # and with it a first API key
+          CreateUsagePlan: PER_API # also creates a first API key
 
   ShopFunction:
     Type: AWS::Serverless::Function
@@ -38,23 +38,23 @@ Resources:
       Handler: bootstrap
       CodeUri: ../..
       Architectures: [!Ref Architecture]
-      Timeout: 10 # a client that waits longer has retried
+      Timeout: 10 # after this long, a client has already retried
       MemorySize: 256
       Environment:
         Variables:
           IDEMPOTENCY_TABLE: !Ref IdempotencyTable
           ORDERS_TABLE: !Ref OrdersTable
           WEBHOOK_SECRET: !Ref WebhookSecret
-          # Otherwise lambda_http puts the stage before each path, and the router finds no route.
+          # Otherwise lambda_http prefixes each path with the stage, and the router finds no route.
           # For an HTTP API this is not enough: see "Use a router" in docs/http.md.
           AWS_LAMBDA_HTTP_IGNORE_STAGE_IN_PATH: "true"
       Policies:
         - Version: "2012-10-17"
           Statement:
-            - Effect: Allow # the library's calls
+            - Effect: Allow # the crate's own requests
               Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:DeleteItem, dynamodb:GetItem]
               Resource: !GetAtt IdempotencyTable.Arn
-            - Effect: Allow # the writes of the handlers
+            - Effect: Allow # the handlers' writes
               Action: dynamodb:UpdateItem
               Resource: !GetAtt OrdersTable.Arn
       Events:
@@ -65,7 +65,7 @@ Resources:
             Path: /orders
             Method: post
             Auth:
-              ApiKeyRequired: true # the key names the client, and so the scope of its idempotency keys
+              ApiKeyRequired: true # the API key identifies the client, which scopes its idempotency keys
         PaymentEvents:
           Type: Api
           Properties:
@@ -99,5 +99,5 @@ Outputs:
     Description: The table of orders.
     Value: !Ref OrdersTable
 
-  # The commands of the runbook, docs/operating.md, read this.
+  # The commands in the runbook (docs/operating.md) read this output.
   IdempotencyTableName: { Value: !Ref IdempotencyTable }

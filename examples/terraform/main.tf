@@ -20,7 +20,7 @@ resource "aws_sqs_queue" "queue" {
 
 resource "aws_sqs_queue" "dead_letters" {
   name                      = "bookkeeper-dead-letters"
-  message_retention_seconds = 1209600 # 14 days to look at what failed
+  message_retention_seconds = 1209600 # 14 days to investigate failures
 }
 
 # These alarms only show in CloudWatch. To be notified, add alarm_actions with your SNS topic.
@@ -45,7 +45,7 @@ resource "aws_cloudwatch_metric_alarm" "oldest_message" {
   statistic           = "Maximum"
   period              = 300
   evaluation_periods  = 1
-  threshold           = 86400 # one day, so that a delay from `retry_after` wakes no one
+  threshold           = 86400 # one day, so that a `retry_after` delay does not trigger the alarm
   comparison_operator = "GreaterThanThreshold"
   treat_missing_data  = "notBreaching"
 }
@@ -66,11 +66,11 @@ resource "aws_lambda_function" "bookkeeper" {
   environment {
     variables = {
       IDEMPOTENCY_TABLE = aws_dynamodb_table.records.name
-      # The function refuses a batch from any queue that is not named here.
+      # The function rejects a batch from any queue that is not listed here.
       QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES = aws_sqs_queue.queue.arn
     }
   }
-  # Lambda refuses an event source mapping until the function's role may read the queue.
+  # Lambda rejects an event source mapping until the function's role can read the queue.
   depends_on = [aws_iam_role_policy.function]
 }
 
@@ -134,7 +134,7 @@ resource "aws_dynamodb_table" "records" {
     attribute_name = "expiration"
     enabled        = true
   }
-  # If the records are lost, a message that is delivered again takes effect again.
+  # If the records are lost, a redelivered message takes effect again.
   deletion_protection_enabled = true
   point_in_time_recovery {
     enabled = true
@@ -166,7 +166,7 @@ resource "aws_cloudwatch_log_group" "logs" {
   retention_in_days = 30
 }
 
-# Lambda's metric Errors does not count failed messages, so put an alarm on this metric.
+# Lambda's Errors metric does not count failed messages, so put an alarm on this metric.
 resource "aws_cloudwatch_log_metric_filter" "failures" {
   name           = "failures"
   log_group_name = aws_cloudwatch_log_group.logs.name
@@ -178,7 +178,7 @@ resource "aws_cloudwatch_log_metric_filter" "failures" {
   }
 }
 
-# The commands of the runbook, docs/operating.md, read these.
+# The commands in the runbook (docs/operating.md) read these outputs.
 output "queue_url" {
   value = aws_sqs_queue.queue.url
 }

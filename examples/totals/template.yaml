@@ -35,7 +35,7 @@ Resources:
       PolicyDocument:
         Version: "2012-10-17"
         Statement:
-          - Effect: Allow # the library's calls
+          - Effect: Allow # the crate's own requests
             Action:
               - dynamodb:PutItem
               - dynamodb:UpdateItem
@@ -43,10 +43,10 @@ Resources:
               - dynamodb:GetItem
               - dynamodb:BatchGetItem
             Resource: !GetAtt IdempotencyTable.Arn
-          - Effect: Allow # the writes of the handlers
+          - Effect: Allow # the handlers' writes
             Action: dynamodb:UpdateItem
             Resource: !GetAtt TotalsTable.Arn
-          - Effect: Allow # batches that Lambda gives up
+          - Effect: Allow # batches that Lambda discards
             Action: sqs:SendMessage
             Resource: !GetAtt GivenUpBatches.Arn
 
@@ -70,8 +70,8 @@ Resources:
             Stream: !GetAtt Readings.Arn
             StartingPosition: TRIM_HORIZON
             BatchSize: 100
-            BisectBatchOnFunctionError: true # fewer records are given up with the one that fails
-            MaximumRetryAttempts: 30 # by default, the shard waits until its records expire
+            BisectBatchOnFunctionError: true # fewer records are discarded with the one that fails
+            MaximumRetryAttempts: 30 # by default, the shard is blocked until its records expire
             DestinationConfig: { OnFailure: { Type: SQS, Destination: !GetAtt GivenUpBatches.Arn } }
 
   OrdersTable:
@@ -80,7 +80,7 @@ Resources:
       BillingMode: PAY_PER_REQUEST
       AttributeDefinitions: [{ AttributeName: id, AttributeType: S }]
       KeySchema: [{ AttributeName: id, KeyType: HASH }]
-      StreamSpecification: { StreamViewType: NEW_AND_OLD_IMAGES } # a change of a total needs both
+      StreamSpecification: { StreamViewType: NEW_AND_OLD_IMAGES } # updating a total needs both images
 
   CustomerTotalsFunction:
     Type: AWS::Serverless::Function
@@ -138,7 +138,7 @@ Outputs:
     Description: The table of totals, by sensor and by customer.
     Value: !Ref TotalsTable
 
-  # The commands of the runbook, docs/operating.md, read these.
+  # The commands in the runbook (docs/operating.md) read these outputs.
   IdempotencyTableName: { Value: !Ref IdempotencyTable }
   SensorTotalsMappingId: { Value: !Ref SensorTotalsFunctionReadings }
   CustomerTotalsMappingId: { Value: !Ref CustomerTotalsFunctionOrders }

@@ -4,7 +4,7 @@ Transform: AWS::Serverless-2016-10-31
 Parameters:
   DeletionProtection:
     Type: String
-    Default: "true" # without its records, messages that are done would run again
+    Default: "true" # without its records, completed messages would run again
     AllowedValues: ["true", "false"]
     Description: Whether the idempotency table refuses to be deleted. That also blocks the rollback of a first deployment.
 
@@ -39,7 +39,7 @@ Resources:
     Metadata: { BuildMethod: rust-cargolambda }
     Properties:
       Environment:
-        Variables: # the function refuses a batch from any other queue
+        Variables: # the function rejects a batch from any other queue
           QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES: !GetAtt PaymentsQueue.Arn
       Policies:
         - Statement:
@@ -48,7 +48,7 @@ Resources:
             - Effect: Allow
               Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:DeleteItem, dynamodb:GetItem]
               Resource: !GetAtt IdempotencyTable.Arn
-            - Effect: Deny # SAM would let the function read every queue of the account
+            - Effect: Deny # SAM would let the function read every queue in the account
               Action: [sqs:ReceiveMessage, sqs:DeleteMessage]
               NotResource: !GetAtt PaymentsQueue.Arn
       Events:
@@ -90,7 +90,7 @@ Resources:
   Alarms:
     Type: AWS::SNS::Topic
 
-  Failures: # the `Errors` metric of Lambda does not count failed messages
+  Failures: # Lambda's `Errors` metric does not count failed messages
     Type: AWS::Logs::MetricFilter
     Properties:
       LogGroupName: !Ref Logs
@@ -105,7 +105,7 @@ Resources:
       MetricName: Failures
       Statistic: Sum
       Period: 300
-      EvaluationPeriods: 2 # a failure that the next delivery resolves should wake no one
+      EvaluationPeriods: 2 # a failure that the next delivery resolves should not page anyone
       Threshold: 0
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
@@ -136,7 +136,7 @@ Resources:
       Statistic: Maximum
       Period: 300
       EvaluationPeriods: 1
-      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
+      Threshold: 86400 # one day, so that a `retry_after` delay does not trigger the alarm
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Alarms]
@@ -149,7 +149,7 @@ Outputs:
     Description: Subscribe to this topic to receive the alarms.
     Value: !Ref Alarms
 
-  # The commands of the runbook, the crate's docs/operating.md, read these.
+  # The commands in the runbook (the crate's docs/operating.md) read these outputs.
   LogGroupName: { Value: !Ref Logs }
   IdempotencyTableName: { Value: !Ref IdempotencyTable }
   DeadLetterQueueUrl: { Value: !Ref PaymentsDeadLetters }

@@ -4,7 +4,7 @@ Transform: AWS::Serverless-2016-10-31
 Parameters:
   DeletionProtection:
     Type: String
-    Default: "true" # without its records, messages that are done would run again
+    Default: "true" # without its records, completed messages would run again
     AllowedValues: ["true", "false"]
     Description: Whether the idempotency table refuses to be deleted. That also blocks the rollback of a first deployment.
 
@@ -44,7 +44,7 @@ Resources:
     Properties:
       Environment:
         Variables:
-          QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES: !GetAtt OrdersQueue.Arn # the function refuses any other queue
+          QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES: !GetAtt OrdersQueue.Arn # the function rejects any other queue
           FUNCTION: orders
           OUTBOX_TABLE: !Ref OutboxTable
           SHIPPING_URL: !Ref ShippingQueue
@@ -59,7 +59,7 @@ Resources:
             - Effect: Allow
               Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:DeleteItem, dynamodb:GetItem]
               Resource: !GetAtt IdempotencyTable.Arn
-            - Effect: Deny # SAM would let the function read every queue of the account
+            - Effect: Deny # SAM would let the function read every queue in the account
               Action: [sqs:ReceiveMessage, sqs:DeleteMessage]
               NotResource: !GetAtt OrdersQueue.Arn
       Events:
@@ -88,7 +88,7 @@ Resources:
     Properties:
       Environment:
         Variables:
-          QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES: !GetAtt ShippingQueue.Arn # the function refuses any other queue
+          QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES: !GetAtt ShippingQueue.Arn # the function rejects any other queue
           FUNCTION: warehouse
       Policies:
         - Statement:
@@ -96,7 +96,7 @@ Resources:
             - Effect: Allow
               Action: [dynamodb:PutItem, dynamodb:UpdateItem, dynamodb:DeleteItem, dynamodb:GetItem]
               Resource: !GetAtt IdempotencyTable.Arn
-            - Effect: Deny # SAM would let the function read every queue of the account
+            - Effect: Deny # SAM would let the function read every queue in the account
               Action: [sqs:ReceiveMessage, sqs:DeleteMessage]
               NotResource: !GetAtt ShippingQueue.Arn
       Events:
@@ -132,9 +132,9 @@ Resources:
             - Effect: Allow
               Action: [dynamodb:Scan, dynamodb:UpdateItem, dynamodb:BatchWriteItem]
               Resource: !GetAtt OutboxTable.Arn
-      EventInvokeConfig: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 } # the next minute is the retry
+      EventInvokeConfig: { MaximumRetryAttempts: 0, MaximumEventAgeInSeconds: 60 } # the next scheduled run is the retry
       Events:
-        EachMinute: # without OmitName, the schedule has a fixed name, and a second stack fails to create
+        EachMinute: # without OmitName, the schedule has a fixed name, and creating a second stack fails
           Type: ScheduleV2
           Properties: { ScheduleExpression: rate(1 minute), OmitName: true }
 
@@ -152,7 +152,7 @@ Resources:
 
   OutboxTable:
     Type: AWS::Serverless::SimpleTable
-    DeletionPolicy: RetainExceptOnCreate # it may hold messages that are not sent yet
+    DeletionPolicy: RetainExceptOnCreate # it may hold unsent messages
     UpdateReplacePolicy: Retain
 
   # ---- Logs and alarms
@@ -164,7 +164,7 @@ Resources:
   Alarms:
     Type: AWS::SNS::Topic
 
-  Failures: # the `Errors` metric of Lambda does not count failed messages
+  Failures: # Lambda's `Errors` metric does not count failed messages
     Type: AWS::Logs::MetricFilter
     Properties:
       LogGroupName: !Ref Logs
@@ -179,7 +179,7 @@ Resources:
       MetricName: Failures
       Statistic: Sum
       Period: 300
-      EvaluationPeriods: 2 # a failure that the next delivery resolves should wake no one
+      EvaluationPeriods: 2 # a failure that the next delivery resolves should not page anyone
       Threshold: 0
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
@@ -225,7 +225,7 @@ Resources:
       Statistic: Maximum
       Period: 300
       EvaluationPeriods: 1
-      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
+      Threshold: 86400 # one day, so that a `retry_after` delay does not trigger the alarm
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Alarms]
@@ -240,7 +240,7 @@ Resources:
       Statistic: Maximum
       Period: 300
       EvaluationPeriods: 1
-      Threshold: 86400 # one day, so that a delay from `retry_after` wakes no one
+      Threshold: 86400 # one day, so that a `retry_after` delay does not trigger the alarm
       ComparisonOperator: GreaterThanThreshold
       TreatMissingData: notBreaching
       AlarmActions: [!Ref Alarms]
@@ -283,7 +283,7 @@ Outputs:
     Description: Subscribe to this topic to receive the alarms.
     Value: !Ref Alarms
 
-  # The commands of the runbook, the crate's docs/operating.md, read these.
+  # The commands in the runbook (the crate's docs/operating.md) read these outputs.
   LogGroupName: { Value: !Ref Logs }
   IdempotencyTableName: { Value: !Ref IdempotencyTable }
   DeadLetterQueueUrl: { Value: !Ref OrdersDeadLetters }

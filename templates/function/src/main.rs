@@ -1,6 +1,6 @@
 //! The wiring. The tests use `service` too, so you test the settings that you deploy.
 
-// Warns of a builder such as `put_item()` that is neither sent nor added to a transaction.
+// Warns about a builder such as `put_item()` that is neither sent nor added to a transaction.
 #![cfg_attr(not(test), warn(unused_results))]
 
 mod payments;

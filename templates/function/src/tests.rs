@@ -1,4 +1,4 @@
-//! Tests on a DynamoDB emulator inside the process. They need no AWS account and no Docker.
+//! Tests against an in-process DynamoDB emulator. They need no AWS account and no Docker.
 
 use lambda_idempotency::{Outcome, Reason};
 use lambda_idempotency_testing::{Mode, Sandbox, SqsMessage, TestError, sqs};
@@ -82,8 +82,8 @@ async fn state(sandbox: &Sandbox) -> Result<Value, TestError> {
     Ok(json!({ "balance": accounts[0]["balance"], "payments": statuses }))
 }
 
-/// Delivers the messages once for each fault that the kit knows, such as a crash or a lost reply,
-/// and checks that the state is always the expected one.
+/// Delivers the messages once for each fault that the test kit injects, such as a crash or a lost
+/// response, and checks that the state is always as expected.
 async fn under_every_fault(messages: &[SqsMessage], expected: Value) -> Result<(), TestError> {
     let function = |sandbox: Sandbox| Ok(service(sandbox.idempotency())?);
     let invariant = async |sandbox: Sandbox| {
@@ -91,7 +91,7 @@ async fn under_every_fault(messages: &[SqsMessage], expected: Value) -> Result<(
         assert!(found == expected, "found\n{found}\ninstead of\n{expected}");
         Ok(())
     };
-    // This is the mode that the function is deployed with. Leaving the others out saves time.
+    // This is the mode that the function is deployed with. Skipping the others saves time.
     let faults = start().await?.every_fault().modes([Mode::ClaimFirst]);
     faults.run(function, messages, invariant).await?;
     Ok(())

@@ -1,8 +1,8 @@
-//! The wiring. One program serves all three functions, and template.yaml tells each which it is.
+//! The wiring. One binary serves all three functions, and `FUNCTION` in template.yaml selects one.
 //!
-//! Keep the consumers' names once you have deployed: under another name, every message is new.
+//! Keep the consumer names once you have deployed: under a different name, every message is new.
 
-// Warns of a builder such as `put_item()` that is neither sent nor added to a transaction.
+// Warns about a builder such as `put_item()` that is neither sent nor added to a transaction.
 #![cfg_attr(not(test), warn(unused_results))]
 
 mod orders;
@@ -52,7 +52,7 @@ fn orders_service(
     Ok(idempotency.sqs(shop).key(Key::body("/order_id")?))
 }
 
-/// Sets up the second function. The outbox can send a message twice, and both have one `order_id`.
+/// Sets up the second function. The outbox can send a message twice, with the same `order_id`.
 fn warehouse_service(builder: IdempotencyBuilder) -> Result<SqsService<Parcel>, Error> {
     let idempotency = builder.consumer("warehouse").build()?;
     Ok(idempotency.sqs(ship).key(Key::body("/order_id")?))

@@ -1,6 +1,6 @@
 //! The payment provider. It is a trait, so that the tests can use a fake that fails on purpose.
 //!
-//! `pay` keeps the rules of `docs/steps.md#write-the-client-of-your-provider`.
+//! `pay` follows the rules in `docs/steps.md#write-the-client-of-your-provider`.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ const RUNBOOK: &str = "Follow docs/operating.md#finish-a-stuck-order of lambda-i
 
 /// The two requests that your client sends. Give each a timeout.
 pub trait Provider: Send + Sync + 'static {
-    /// For how long after its first call a charge without an answer may be sent again. After that,
-    /// the order fails until an operator decides.
+    /// How long after its first call a charge without a final result may be retried. After that,
+    /// the order fails until an operator resolves it.
     ///
     /// Choose a little less than the time for which your provider remembers an idempotency key.
     /// `Duration::MAX` is right only if `find` really searches.
@@ -27,7 +27,7 @@ pub trait Provider: Send + Sync + 'static {
 
     /// Charges a card. Send `key` twice: as the request's idempotency key, and as the charge's
     /// reference. Store the reference even if `find` can't search, because an operator looks for
-    /// it. Send nothing that differs in a retry, such as the time.
+    /// it. Send nothing that changes between retries, such as a timestamp.
     ///
     /// No customer is present, so ask the provider to fail instead of waiting for one, as it would
     /// for 3-D Secure. At Stripe, set `error_on_requires_action`. Such a card counts as declined.
@@ -58,11 +58,11 @@ pub enum Status {
     Declined,
     /// The charge can still succeed or fail.
     Pending,
-    /// You have refunded all or a part of it. A provider may still call such a charge "succeeded".
+    /// You have refunded all or part of it. A provider may still call such a charge "succeeded".
     Refunded,
 }
 
-/// A final answer, which the step saves. An operator passes its JSON to `resolve`.
+/// A final result, which the step saves. An operator passes its JSON to `resolve`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub enum Payment {
     Paid { charge_id: String, amount: u64 },
@@ -85,7 +85,7 @@ pub async fn pay(
 }
 
 impl Charge {
-    /// Returns the final answer for an order of this amount, or an error if the charge gives none.
+    /// Returns the final result for an order of this amount, or an error if the charge has none.
     pub fn into_payment(self, amount: u64) -> Answer<Payment> {
         if self.amount != amount {
             return Err(format!("the order's charge has another amount. {RUNBOOK}").into());
@@ -99,7 +99,7 @@ impl Charge {
     }
 }
 
-/// A stand-in that moves no money and stores nothing. Replace it with the client of your provider.
+/// A stand-in that moves no money and stores nothing. Replace it with your provider's client.
 pub struct StandIn;
 
 impl Provider for StandIn {

@@ -1,4 +1,4 @@
-//! Tests on a DynamoDB emulator inside the process. They need no AWS account and no Docker.
+//! Tests against an in-process DynamoDB emulator. They need no AWS account and no Docker.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ async fn two_orders_on_one_card_are_each_charged_and_shipped_once() -> Result<()
     });
     assert_eq!(state(&shop).await?, expected);
 
-    // The warehouse gets the messages that the first function has sent, under every fault.
+    // The warehouse gets the messages that the first function sent, under every fault.
     let parcels = shop.sent_to(SHIPPING_URL);
     let function = |sandbox: Sandbox| Ok(warehouse_service(sandbox.idempotency())?);
     let invariant = async |sandbox: Sandbox| {
@@ -56,7 +56,7 @@ async fn two_orders_on_one_card_are_each_charged_and_shipped_once() -> Result<()
 async fn a_charge_in_doubt_is_not_repeated_once_the_provider_may_have_forgotten_its_key()
 -> Result<(), TestError> {
     let (shop, orders) = (start().await?, [order("o-1", 2, "good")]);
-    // The card is charged, but the function crashes before it saves the provider's answer.
+    // The card is charged, but the function crashes before it saves the provider's response.
     shop.crash_before(Request::Step);
     let first = shop.deliver(&orders_function(shop.clone())?, &orders).await;
     assert!(first.has_crashed());
@@ -125,15 +125,15 @@ fn column(items: Vec<Value>, field: &str) -> Vec<Value> {
     values
 }
 
-/// Delivers the orders once for each fault that the kit knows, such as a crash or a timeout of the
-/// provider, and checks that the state is always the expected one.
+/// Delivers the orders once for each fault that the test kit injects, such as a crash or a provider
+/// timeout, and checks that the state is always as expected.
 async fn under_every_fault(orders: &[SqsMessage], expected: Value) -> Result<(), TestError> {
     let invariant = async |sandbox: Sandbox| {
         let found = state(&sandbox).await?;
         assert!(found == expected, "found\n{found}\ninstead of\n{expected}");
         Ok(())
     };
-    // This is the mode that the function is deployed with. Leaving the others out saves time.
+    // This is the mode that the function is deployed with. Skipping the others saves time.
     let faults = start().await?.every_fault().modes([Mode::ClaimFirst]);
     faults.run(orders_function, orders, invariant).await?;
     Ok(())
@@ -145,7 +145,7 @@ fn orders_function(sandbox: Sandbox) -> Result<SqsService<Order>, TestError> {
     Ok(orders_service(builder, sandbox.provider())?)
 }
 
-/// The kit's provider keeps one answer for each key. It also makes each call fail before the
+/// The test kit's provider stores one response per key. It also makes each call fail before the
 /// charge, and time out after the charge.
 impl Provider for lambda_idempotency_testing::Provider {
     const REPEAT_WITHIN: Duration = Duration::from_secs(23 * 60 * 60);

@@ -23,7 +23,7 @@ pub async fn run(aws: &SdkConfig) -> Result<(), lambda_runtime::Error> {
     Ok(orders.and(warehouse)?)
 }
 
-/// Runs a worker until the process has to end, or until the other worker has ended.
+/// Runs a worker until the process must shut down, or until the other worker has stopped.
 async fn run_together<B: Send + 'static>(
     worker: Worker<B>,
     stop: &watch::Sender<bool>,
