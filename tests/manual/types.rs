@@ -1,4 +1,4 @@
-//! The table of "DynamoDB's types in Rust" in `docs/handlers.md`.
+//! The table of "DynamoDB's types in Rust" in `docs/types.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -146,7 +146,7 @@ macro_rules! row {
             }
 
             let marker = concat!($(" `", stringify!($($marker)*), "`")?);
-            crate::page_has("handlers.md", &format!("| `{}` |{marker} |", stringify!($type)));
+            crate::page_has("types.md", &format!("| `{}` |{marker} |", stringify!($type)));
             let change = |row: &mut Row| {
                 let change: fn(&mut $type) = $change;
                 change(&mut row.value);
