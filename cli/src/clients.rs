@@ -113,7 +113,8 @@ impl Clients {
                 && named != own.as_ref()
             {
                 return Err(Failure::new(format!(
-                    "{name} is in {named}, but the command works in {own}: set AWS_REGION={named}, and name only resources of that Region"
+                    "{name} is in {named}, but the CLI works in {own}: set AWS_REGION={named}, and \
+                     name only resources of that Region"
                 )));
             }
         }

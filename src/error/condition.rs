@@ -185,8 +185,9 @@ impl fmt::Display for DoubtfulWrite {
             ),
             Doubt::OtherGuardHolds => (
                 format!("{write} is outdated, but the version guard of another write holds"),
-                "Commit independent items separately, each in a `run` or a message of its own. If one \
-                 outdated item makes the whole message outdated, add `.if_stale(Transaction::new())`",
+                "Commit independent items separately, each in a `run` call or a message of its \
+                 own. If one outdated item makes the whole message outdated, add \
+                 `.if_stale(Transaction::new())`",
             ),
         };
         let may_be_meant = matches!(doubt, Doubt::NoItem | Doubt::NoVersion | Doubt::OtherPart);

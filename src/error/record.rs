@@ -131,9 +131,9 @@ impl fmt::Display for RecordError {
             }
             Self::ForeignSteps(work) => return work.fmt(f),
             Self::OtherOwner(OwnerKind::Client) => {
-                "another HTTP client has used the key of this `run`, so nothing was written. If each \
-                 client has its own work, add the client's id to the key, but only once no earlier \
-                 request can be retried. If all clients share this work on purpose, pass \
+                "another HTTP client has used the key of this `run` call, so nothing was written. \
+                 If each client has its own work, add the client's id to the key, but only once no \
+                 earlier request can be retried. If all clients share this work on purpose, pass \
                  `CallKey::of_all_clients(key)`. More: docs/outcomes.md#other_owner"
             }
             Self::OtherOwner(OwnerKind::Consumer) => {
@@ -181,9 +181,9 @@ fn write_mismatch(
         Compared::ByDefault if has_steps => {
             return write!(
                 f,
-                "another payload has begun a step under this key, so nothing was written. Let that first \
-                 payload finish. A copy that differs only in fields that your handler's type does not read \
-                 is then a duplicate, except in a pipe. {NO_NEW_KEY}"
+                "a different payload has begun a step under this key, so nothing was written. Let \
+                 that first payload finish. A copy that differs only in fields that your handler's \
+                 type does not read is then a duplicate, except in a pipe. {NO_NEW_KEY}"
             );
         }
         Compared::ByDefault => {
@@ -211,7 +211,7 @@ fn write_mismatch(
     };
     write!(
         f,
-        "this key was already used with another payload, so nothing was written. If only a \
+        "this key was already used with a different payload, so nothing was written. If only a \
          timestamp or trace id differs, {advice}. {NO_NEW_KEY}"
     )
 }
@@ -220,9 +220,9 @@ impl fmt::Display for ForeignSteps {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::ParkedPayload => f.write_str(
-                "the parked record may have called other services for another payload, so nothing \
-                 was written. Pass the `payload` of the parked item unchanged, or pass `&()` if \
-                 your correction does not change the arguments of those calls. More: \
+                "the parked record may have called other services for a different payload, so \
+                 nothing was written. Pass the `payload` of the parked item unchanged, or pass \
+                 `&()` if your correction does not change the arguments of those calls. More: \
                  docs/outcomes.md#the-key-belongs-to-a-parked-stream-record",
             ),
             #[cfg(feature = "event")]

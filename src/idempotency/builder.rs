@@ -424,8 +424,9 @@ impl IdempotencyBuilder {
         if Duration::from_secs(retention.as_secs()) < shortest {
             return wrong(format!(
                 "a retention of {} s is shorter than the minimum of {} s (16 minutes, or \
-                 `min_lease` if that is longer). A duplicate takes effect again once its record has \
-                 expired, so choose a retention that is longer than a message can take to come back",
+                 `min_lease` if that is longer). A duplicate takes effect again once its record \
+                 has expired, so choose a retention that is longer than a message can take to be \
+                 redelivered",
                 retention.as_secs(),
                 shortest.as_secs()
             ));
@@ -463,7 +464,7 @@ impl IdempotencyBuilder {
         }
         if retention < ONE_REDELIVERY {
             tracing::warn!(
-                "a retention of {} s is short: a message that comes back later than that takes \
+                "a retention of {} s is short: a message that is redelivered later than that takes \
                  effect again. Unless you want that, choose a retention that is longer than your \
                  source keeps a message",
                 retention.as_secs()

@@ -140,7 +140,7 @@ impl Shared {
         Err(Error::new(
             ErrorKind::Configuration,
             "`fingerprint_except` compares nothing with a retention below 14 days, so nothing was \
-             run. Raise the retention, or call `without_fingerprint()` instead, which takes any \
+             run. Increase the retention, or call `without_fingerprint()` instead, which takes any \
              body with a completed key for a duplicate. More: docs/keys.md#choose-what-is-compared",
         ))
     }

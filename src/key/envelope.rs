@@ -179,8 +179,8 @@ fn unwrap_sns(delivery: &mut Delivery) -> Result<bool, Error> {
             "the `Message` of the SNS notification is not valid Unicode: it has half of a surrogate \
              pair"
         } else {
-            "the `Message` of the SNS notification is not a string. SNS always sends a string, so fix \
-             the program that built this notification: it has to put the JSON text into a string"
+            "the `Message` of the SNS notification is not a string. SNS always sends a string, so \
+             fix the program that built this notification: it must put the JSON text into a string"
         }));
     };
     let attributes = notification

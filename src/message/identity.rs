@@ -72,9 +72,10 @@ impl Delivery {
 
     pub(crate) fn warn_about_lost_identity() {
         tracing::warn!(
-            "the attribute {} belongs to another body, so it is ignored. If the key uses the message id, or \
-             there is no key, this message counts as new and its calls to other services are repeated. Keep \
-             the body unchanged when you redrive a message, and leave the attribute out when you forward one",
+            "the attribute {} belongs to a different body, so it is ignored. If the key uses the \
+             message id, or there is no key, this message counts as new and its calls to other \
+             services are repeated. Keep the body unchanged when you redrive a message, and leave \
+             the attribute out when you forward one",
             Self::IDENTITY_ATTRIBUTE
         );
     }

@@ -44,7 +44,7 @@ const NONE: [&str; 7] = [
 
 /// The advice at the end of an error about a key.
 pub(crate) const FIX: &str =
-    "fix the producer, or choose another key once no earlier message can come back";
+    "fix the producer, or choose a different key once no earlier message can be redelivered";
 
 /// Returns the text of a key or of a key's part, or an error if the text is missing or blank.
 /// `place` says in the error where the key was looked for.
@@ -89,11 +89,11 @@ fn refuse_none_with(
     if !spells_none(&key) {
         return Ok(key);
     }
-    let error = missing_key(&format!("{place} is the text `{key}`"));
+    let error = missing_key(&format!("{place} is the string `{key}`"));
     Err(match key.as_str() {
         NIL_UUID => error.with_note(&format!(
-            "if the nil UUID really is one of your ids, {how} another text for that one id, and \
-             leave all other keys as they are"
+            "if the nil UUID really is one of your ids, {how} a different string for that one id, \
+             and leave all other keys as they are"
         )),
         _ => error,
     })

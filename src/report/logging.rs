@@ -102,7 +102,7 @@ impl NotStarted {
                 deadline,
                 store,
                 group,
-                "{messages} messages were not started and come back"
+                "{messages} messages were not started and will be retried"
             );
         }
     }

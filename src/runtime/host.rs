@@ -13,10 +13,11 @@ impl Host {
     pub(crate) fn advice_on_timeout(self) -> &'static str {
         match self {
             Self::Lambda => {
-                "raise the function's timeout, or lower the batch size if other messages used up the time"
+                "increase the function's timeout, or lower the batch size if other messages used \
+                 up the time"
             }
             #[cfg(feature = "worker")]
-            Self::Worker => "raise the worker's `timeout`",
+            Self::Worker => "increase the worker's `timeout`",
         }
     }
 }

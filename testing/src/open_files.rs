@@ -21,7 +21,8 @@ pub(crate) fn raise() {
 pub(crate) fn shortage() -> Option<String> {
     (*LIMIT < ENOUGH).then(|| {
         format!(
-            "This process may open only {} files. After an I/O error, raise `ulimit -n`, or lower `--test-threads`.",
+            "This process may open only {} files. After an I/O error, increase `ulimit -n`, or \
+             lower `--test-threads`.",
             *LIMIT
         )
     })

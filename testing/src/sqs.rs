@@ -363,7 +363,7 @@ impl SqsMessage {
     pub fn event_bridge(self, id: &str) -> Self {
         let detail: &RawValue = match serde_json::from_str(self.body()) {
             Ok(detail) => detail,
-            Err(error) => panic!("the detail of an event has to be JSON: {error}"),
+            Err(error) => panic!("the detail of an event must be JSON: {error}"),
         };
         let body = json!({
             "version": "0",

@@ -70,9 +70,10 @@ impl Schema {
         for (index, key) in &self.global {
             if !(1..=2).contains(&key.len()) {
                 return Err(Failure::text(format!(
-                    "the index {index:?} of {name:?} has {} key attributes, but the kit takes a partition key and at \
-                     most one sort key. If your index has more, add one index for each attribute. That catches \
-                     null, empty and mistyped values, but you can't test a query of your index",
+                    "the index {index:?} of {name:?} has {} key attributes, but the test kit takes \
+                     a partition key and at most one sort key. If your index has more, add one \
+                     index for each attribute. That catches null, empty and mistyped values, but \
+                     you can't test a query of your index",
                     key.len()
                 )));
             }

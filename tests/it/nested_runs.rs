@@ -44,7 +44,7 @@ fn eight_runs_can_be_inside_each_other_and_a_ninth_is_refused() {
         for levels in [9, 30, 10_000] {
             let refused = nest(lab.idempotency(), levels, levels, deadline).await;
             let error = refused.unwrap_err().to_string();
-            assert!(error.contains("at most 8 `run`s"), "{error}");
+            assert!(error.contains("at most 8 `run` calls"), "{error}");
         }
         assert_eq!(lab.count(&lab.tables.records).await, 0);
         nest(lab.idempotency(), 8, 8, deadline).await.unwrap();

@@ -51,7 +51,7 @@ async fn a_redrive_may_ignore_the_outage_of_a_run_only_if_the_parked_record_has_
         assert_eq!(ended, expected.ok_or(ErrorKind::Step), "{call}");
         let written = lab.count(&lab.tables.payments).await;
         assert_eq!(written, usize::from(may_commit));
-        let is_warned = logs.text().contains("although a `run` in its handler");
+        let is_warned = logs.text().contains("although a `run` call in its handler");
         assert_eq!(is_warned, may_commit);
     }
 }

@@ -246,7 +246,7 @@ async fn a_mistake_in_an_update_is_found_before_anything_is_sent() {
         ),
         (
             update().remove("#n").name("#n", ""),
-            "\"#n\" stands for an empty text",
+            "\"#n\" stands for an empty string",
         ),
         (update(), "it changes nothing"),
         (update().when("a = :a").value(":a", 1), "it changes nothing"),

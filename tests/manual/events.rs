@@ -56,7 +56,7 @@ async fn invoke<B: Send + 'static>(
 }
 
 fn is_mismatch(response: Result<String, TestError>) -> bool {
-    response.is_err_and(|error| error.to_string().contains("another payload"))
+    response.is_err_and(|error| error.to_string().contains("a different payload"))
 }
 
 async fn balance(sandbox: &Sandbox) -> Result<Value, TestError> {

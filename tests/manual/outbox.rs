@@ -281,7 +281,7 @@ async fn a_correction_does_not_publish_the_answer_of_the_first_payment() -> Resu
     let second = sandbox.deliver(&service, [&correction]).await;
     second.assert_all(Outcome::Failed);
     let error = second.reports()[0].error.as_deref().unwrap_or_default();
-    assert!(error.contains("another payload"), "{error}");
+    assert!(error.contains("a different payload"), "{error}");
     assert_eq!(sandbox.fake::<Calls>().count("paid"), 1);
     Ok(())
 }

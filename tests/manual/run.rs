@@ -286,8 +286,8 @@ async fn the_errors_of_a_run_advise_no_option_of_a_service() -> Result<(), TestE
         .run(NIL, &1, deadline, nothing)
         .await
         .unwrap_err();
-    assert_advice(&error, "use another text for that one id");
+    assert_advice(&error, "use a different string for that one id");
     let error = lambda_idempotency::CallKey::powertools_python("orders", NIL).unwrap_err();
-    assert_advice(&error, "use another text for that one id");
+    assert_advice(&error, "use a different string for that one id");
     Ok(())
 }

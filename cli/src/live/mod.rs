@@ -200,7 +200,8 @@ pub(crate) async fn deployment(
             }
             if version.contains(':') {
                 deployment.notes.push(format!(
-                    "a mapping invokes {version}: publish a version after a fix of the function"
+                    "an event source mapping invokes {version}: publish a version after a fix of \
+                     the function"
                 ));
             }
         }

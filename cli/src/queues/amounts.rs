@@ -64,7 +64,8 @@ async fn read(queue: &mut Queue<'_>, judge: &Judge, pointer: &str) -> Result<Amo
     drop(progress);
     if without_key > 0 {
         tell(&format!(
-            "warning: {without_key} of {read} dead letters have no key: check --key and --envelope"
+            "warning: {without_key} of {read} dead-lettered messages have no key: check --key and \
+             --envelope"
         ));
     }
     Ok(amounts)

@@ -61,7 +61,8 @@ impl Hidden {
             self.seconds = MAX_VISIBILITY_SECONDS.min(self.seconds * GROWTH);
             self.returns = 0;
             tell(&format!(
-                "messages come back before the queue is read, so they are now hidden for {} seconds",
+                "messages are redelivered before the queue is read, so they are now hidden for {} \
+                 seconds",
                 self.seconds
             ));
         }

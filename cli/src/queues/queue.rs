@@ -319,7 +319,8 @@ impl<'a> Queue<'a> {
     pub(super) fn check_receipts(&self) -> Result<(), Failure> {
         if self.kept.is_last_batch_expiring() {
             Err(Failure::new(format!(
-                "messages were hidden for {} seconds, which have passed before their move: try again, or raise --hide",
+                "messages were hidden for {} seconds, which have passed before their move: try \
+                 again, or increase --hide",
                 self.kept.seconds
             )))
         } else {
@@ -436,7 +437,7 @@ impl<'a> Queue<'a> {
         } else if is_fifo(self.name()) {
             "a FIFO queue shows the first messages of a group only, until they are gone"
         } else if self.seen_again > self.seen.len() {
-            "those that stay came back too soon; raise --hide"
+            "those that stay were redelivered too soon; increase --hide"
         } else {
             "others have received them, or a reply was lost; try again when they are no longer hidden"
         };

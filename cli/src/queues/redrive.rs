@@ -213,7 +213,8 @@ fn remarks(counts: &Counts, queue: &str, target: &str) -> Vec<(Topic, String)> {
         format!("done: these stay in {queue}, and can repeat their work once their records expire");
     count(counts.done(), Topic::Done, &done);
     let with_run = counts.risks.values().filter(|risk| *risk == REUSES_RUN);
-    let reuse = "may reuse the results of a `run` with their key, which is right unless you have corrected them";
+    let reuse = "may reuse the results of a `run` call with their key, which is right unless you \
+        have corrected them";
     count(with_run.count(), Topic::RunRecord, reuse);
     let order = if is_fifo(target) {
         ", now last in their groups, so later messages overtake them"

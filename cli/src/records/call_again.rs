@@ -62,7 +62,8 @@ pub(crate) async fn call_again(arguments: Resolve) -> Result<Exit, Failure> {
             names.retain(|name| !change.iter().any(|change| change.covers(run_id, name)));
             if State::from_record(run, now) == State::GivenUp && !names.is_empty() {
                 print_line(&format!(
-                    "{id}: its `run` has the steps {names:?} without a result. To let them call again, pass its id without --consumer: {run_id}"
+                    "{id}: its `run` call has the steps {names:?} without a result. To let them \
+                     call again, pass its id without --consumer: {run_id}"
                 ))?;
                 exit = Exit::Wrong;
             }
@@ -73,7 +74,8 @@ pub(crate) async fn call_again(arguments: Resolve) -> Result<Exit, Failure> {
         return Ok(exit);
     }
     tell(&format!(
-        "a call that has already taken effect can now take effect twice, so go on only if the provider has none of these. More: {PROCEDURE}"
+        "a call that has already taken effect can now take effect twice, so continue only if the \
+         provider has none of these. More: {PROCEDURE}"
     ));
     if arguments.dry_run {
         return Ok(exit);

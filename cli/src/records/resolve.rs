@@ -131,7 +131,8 @@ fn why_unlisted(
     let ids = Vec::from_iter(with_step.map(|(id, _)| id.as_str()));
     if !ids.is_empty() {
         return format!(
-            "the step {name} belongs to the record of a `run`. Pass its id without --consumer: {}",
+            "the step {name} belongs to the record of a `run` call. Pass its id without \
+             --consumer: {}",
             ids.join(" or ")
         );
     }

@@ -250,7 +250,7 @@ fn text(id: &RecordId, found: &Found, now: Moment, records: &Records) -> String 
         row("ends in", &until(expiration));
         if expiration < now.seconds {
             let subject = if id.is_run() {
-                "a call of `run`"
+                "a `run` call"
             } else {
                 "a message"
             };

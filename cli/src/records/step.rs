@@ -10,7 +10,7 @@ use super::{calls, is_unreadable, short};
 use crate::duration::format_time;
 use crate::record_id::RecordId;
 
-const UNKNOWN_KEY: &str = "unknown, because this `run` may use the keys of a parked record";
+const UNKNOWN_KEY: &str = "unknown, because this `run` call may use the keys of a parked record";
 const UNKNOWN_TIME: &str = "at an unknown time";
 
 /// A step that an attempt has begun.

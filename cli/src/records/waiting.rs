@@ -59,7 +59,8 @@ pub(super) async fn check_run(
     };
     if has_expired {
         tell(&format!(
-            "warning: {id} has expired, so the message can't go on where it has stopped. Do not redrive it, because the handler would repeat that `run`. More: {TOO_LATE}"
+            "warning: {id} has expired, so the message can't continue where it has stopped. Do not \
+             redrive it, because the handler would repeat that `run` call. More: {TOO_LATE}"
         ));
     }
     Exit::Clean

@@ -472,7 +472,7 @@ fn a_message_is_not_sent_once_it_is_visible_again() {
             let (status, answer) = queues.answer(operation, request);
             (status, answer.replace(":1:dead", &format!(":1:dead{kind}")))
         });
-        redrive(&endpoint, &format!("q{kind}"), &["--hide", "1"]).expect(2, &["raise --hide"]);
+        redrive(&endpoint, &format!("q{kind}"), &["--hide", "1"]).expect(2, &["increase --hide"]);
         assert_eq!(endpoint.count(SEND), 0);
     }
 }

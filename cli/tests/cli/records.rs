@@ -459,7 +459,7 @@ fn forget_unfinished_keeps_and_names_steps_with_and_without_a_result() {
     run("forget payments#b --yes --unfinished").expect(1, &["is or may be parked"]);
     run("forget payments#c --yes --unfinished").expect(1, &["explain forget-running"]);
     assert_eq!(endpoint.count("DeleteItem"), 0);
-    let of_run = "the kept `run` answers with its old results";
+    let of_run = "the kept `run` call answers with its old results";
     run("forget payments#a --yes").expect(0, &[steps, "explain forget", of_run, "1 deleted"]);
 }
 
@@ -496,7 +496,7 @@ fn forget_counts_a_run_as_work_of_its_message_and_tells_of_its_end() {
         let (endpoint, _) = queues.serve();
         let forget = ["forget", "payments#a", "--table", "records", "--yes"];
         let told = endpoint.run(&[&forget[..], &["--unfinished"]].concat());
-        told.expect(1, &["kept, because its `run` payments#%run#a"]);
+        told.expect(1, &["kept, because its `run` call payments#%run#a"]);
         assert_eq!(endpoint.count("DeleteItem"), 0);
         endpoint.run(&forget).expect(0, &[text, "is not listed"]);
     }
@@ -543,7 +543,7 @@ fn forget_keeps_a_parked_record_whose_redrive_begins_before_the_deletion() {
             answer
         });
         let told = endpoint.run(&["forget", "--table", "records", "--yes", "payments#p"]);
-        told.expect(1, &["gone on meanwhile"]);
+        told.expect(1, &["continued meanwhile"]);
         assert_eq!(endpoint.count("DeleteItem"), 0);
     }
 }

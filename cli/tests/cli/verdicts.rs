@@ -36,7 +36,12 @@ fn a_payload_that_was_not_compared_is_not_called_done() {
         letters(other, &record).expect(CHECK, 3, &["1 unchecked", options], "");
         letters(other, &record).expect("redrive dead --to q", 3, &[options], "a2");
         letters(other, &record).expect("redrive dead --to q.fifo", 1, &["held  a2  waiting"], "");
-        letters(other, &record).expect(&format!("{CHECK} {options}"), 0, &["another payload"], "");
+        letters(other, &record).expect(
+            &format!("{CHECK} {options}"),
+            0,
+            &["a different payload"],
+            "",
+        );
         letters(BODY, &record).expect(&format!("{CHECK} {options}"), 0, &["1 done"], "");
     }
     letters(BODY, &completed("")).expect(CHECK, 3, &["by hand"], "");

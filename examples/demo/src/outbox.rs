@@ -45,7 +45,7 @@ async fn steps() -> Result<Vec<String>, TestError> {
     let _ = lab.deliver(&shop, [&order]).await;
     lines.push(line(&lab, "the shop commits, and crashes before it sends").await?);
     let _ = lab.deliver(&shop, [&order]).await;
-    lines.push(line(&lab, "the order comes again").await?);
+    lines.push(line(&lab, "the order is redelivered").await?);
     lab.fail("SendMessageBatch", Fault::LostReply);
     lab.relay().await?;
     lines.push(line(&lab, "the relay sends, and the reply is lost").await?);

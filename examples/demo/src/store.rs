@@ -98,7 +98,7 @@ fn endpoint() -> anyhow::Result<Option<String>> {
         return Ok(None);
     };
     if !endpoint.starts_with("http://") && !endpoint.starts_with("https://") {
-        bail!("{ENDPOINT} is {endpoint:?}: it has to be a URL such as http://127.0.0.1:8000");
+        bail!("{ENDPOINT} is {endpoint:?}: it must be a URL such as http://127.0.0.1:8000");
     }
     Ok(Some(endpoint))
 }

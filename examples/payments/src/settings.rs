@@ -72,7 +72,7 @@ impl Settings {
 fn whole<N: FromStr>(name: &str, value: &str, units: &str) -> Result<N, SettingsError> {
     value.trim().parse().map_err(|_| {
         SettingsError(format!(
-            "the environment variable {name} is {value:?}: it has to be a whole number of {units}"
+            "the environment variable {name} is {value:?}: it must be a whole number of {units}"
         ))
     })
 }

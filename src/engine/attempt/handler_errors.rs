@@ -36,7 +36,7 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
 /// one of its steps. `why` is the error that the handler has ignored.
 pub(crate) fn step_refused(why: &StepBlocked) -> Error {
     let text =
-        format!("nothing was committed, because the handler went on after this error: {why}");
+        format!("nothing was committed, because the handler continued after this error: {why}");
     Error::new(ErrorKind::Step, text).with_steps(StepOutcome {
         refused: Some(why.duration()),
         ..StepOutcome::default()
@@ -119,7 +119,7 @@ pub(crate) fn handler_failed(
 pub(crate) fn foreign_steps(pending_step: &PendingStep) -> Error {
     let call = match pending_step.called() {
         None => "this request has made no call",
-        Some(_) => "the call of this request was made, and may have to be undone",
+        Some(_) => "the call of this request was made, and may need to be undone",
     };
     let text = "another request has recorded steps under this key in the meantime, and nothing was written";
     Error::new(ErrorKind::Step, format!("{text}; {call}"))

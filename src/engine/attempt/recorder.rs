@@ -126,8 +126,7 @@ impl<'e> Recorder<'e> {
                 tracing::warn!(
                     %step,
                     "the result of this step came after its record was completed or replaced, so \
-                     the result may be lost. Check at the provider whether the call has to be \
-                     undone"
+                     the result may be lost. Check at the provider whether the call must be undone"
                 );
             }
             Sent {

@@ -111,7 +111,7 @@ impl<'e> Driver<'e> {
         let writes = self.commit.write_sets.current();
         let summary = self.steps.context.summary();
         let is_first = writes == CommittedWrites::First;
-        let check = "Check at the provider whether a call has to be undone";
+        let check = "Check at the provider whether a call must be undone";
         let line = if writes == CommittedWrites::Nothing && self.steps.context.has_called() {
             format!(
                 "the message is stale, so it writes nothing, but {summary}. {check}. To write \
@@ -120,8 +120,8 @@ impl<'e> Driver<'e> {
             )
         } else if is_first && self.steps.context.run_failure().is_some() {
             format!(
-                "the message is being completed although a `run` in its handler has failed or was \
-                 dropped: {summary}. {check}"
+                "the message is being completed although a `run` call in its handler has failed or \
+                 was dropped: {summary}. {check}"
             )
         } else if is_first && (summary.has_skipped_step() || summary.has_step_without_result()) {
             format!(

@@ -155,7 +155,7 @@ impl Expression {
                 .any(|path| path.is_empty() || *path == [value::text(Some(ATTRIBUTES))]);
         if expression.has_all_attributes {
             tracing::warn!(
-                "the JMESPath expression {text:?} may use all message attributes. The command \
+                "the JMESPath expression {text:?} may use all message attributes. The CLI's \
                  `redrive` adds an attribute, so a redriven message would get a new key and be \
                  processed again. Select the attributes by name, or use the redrive of SQS"
             );

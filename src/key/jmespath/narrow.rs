@@ -23,7 +23,7 @@ const MAX_VALUES: usize = 200_000;
 const MAX_BODY_BYTES: usize = 1024 * 1024;
 
 const NOT_JSON: &str = "its argument is not JSON, or has half of a surrogate pair";
-const TOO_MANY_VALUES: &str = "the expression reads more than 200,000 values from a text of more \
+const TOO_MANY_VALUES: &str = "the expression reads more than 200,000 values from a string of more \
                                than 1 MiB. Select only the fields and indexes that the key needs";
 
 /// The steps that lead to a value: a string for the name of a member, and a number for an index. An

@@ -36,15 +36,15 @@ impl StepBlocked {
     /// has begun them (S4, S9, S10).
     pub(crate) fn skipped(steps: &[StepName]) -> Self {
         let rule = if steps.iter().any(|step| step.is_from_nested_run) {
-            "call that `run` again, with the same key"
+            "repeat that `run` call, with the same key"
         } else {
             "run the same steps in the same order"
         };
         Self::for_now(format!(
             "the handler has not reached {}, which an earlier attempt has begun. Every attempt \
-             has to {rule}, so correct the handler. If the message is \
-             still stuck, follow the manual, and undo no call before the message is completed. \
-             More: docs/steps.md#if-a-message-is-stuck-on-a-step",
+             must {rule}, so correct the handler. If the message is still stuck, follow the \
+             manual, and undo no call before the message is completed. More: \
+             docs/steps.md#if-a-message-is-stuck-on-a-step",
             StepName::list(steps)
         ))
     }

@@ -66,6 +66,6 @@ impl StepContext {
     }
 }
 
-const RETURN_OK: &str = "Pass a step's error on with `?`. Return a failure as `Ok` from the \
+const RETURN_OK: &str = "Propagate a step's error with `?`. Return a failure as `Ok` from the \
     step's closure only if it is a final answer, such as a declined card, because the step then \
     never calls again. More: docs/steps.md#a-declined-card-is-a-result-not-an-error";

@@ -53,7 +53,7 @@ impl fmt::Display for StepName {
         }
         match self.location {
             Some(location) => write!(f, " at {}:{}", location.file(), location.line()),
-            None if self.is_from_nested_run => f.write_str(" of an unfinished `run`"),
+            None if self.is_from_nested_run => f.write_str(" of an unfinished `run` call"),
             None => Ok(()),
         }
     }

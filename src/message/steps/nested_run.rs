@@ -90,7 +90,7 @@ impl StepContext {
     pub(super) fn refuse_if_nested(self: &Arc<Self>, step: &StepName) -> Result<(), HandlerError> {
         let runs = self.current_runs();
         let why = if !runs.is_empty() {
-            "it is a step of the handler, but was started inside a `run`. Call `step` on the \
+            "it is a step of the handler, but was started inside a `run` call. Call `step` on the \
              `Attempt` that `run` passes to its closure"
         } else if self.is_calling() {
             "it was started inside the call of another step. Run the two steps one after the \
@@ -147,11 +147,14 @@ impl StepContext {
     pub(super) fn refusal_after_run(&self) -> Option<StepBlocked> {
         let (why, is_final) = match self.run_failure()? {
             RunFailure::MaybeApplied => return None,
-            RunFailure::ResultLost => ("a `run` has lost the result of a step that is done", true),
+            RunFailure::ResultLost => (
+                "a `run` call has lost the result of a step that is done",
+                true,
+            ),
             RunFailure::Permanent | RunFailure::Temporary | RunFailure::Interrupted => (
-                "a `run` has failed or was cut short, and a step of this attempt or of an earlier \
-                 one may have taken effect. Pass the error of `run` on with `?`, and the next \
-                 `run` with the same key continues with the saved results",
+                "a `run` call has failed or was cut short, and a step of this attempt or of an \
+                 earlier one may have taken effect. Propagate the error of `run` with `?`, and the \
+                 next `run` call with the same key continues with the saved results",
                 false,
             ),
         };
@@ -204,17 +207,18 @@ impl<'a> OpenRun<'a> {
             // blocked only by what no retry can repair.
             let refusal = match run.failure {
                 Some(failure) if failure >= RunFailure::Permanent => {
-                    parent.why_blocked_for_good(&"the `run`")
+                    parent.why_blocked_for_good(&"the `run` call")
                 }
-                _ => parent.why_blocked(&"the `run`"),
+                _ => parent.why_blocked(&"the `run` call"),
             };
-            let refusal = refusal.or_else(|| parent.refusal_after_failure(&"the `run`"));
+            let refusal = refusal.or_else(|| parent.refusal_after_failure(&"the `run` call"));
             refusal.map_or(Ok(()), Err)?;
         }
         if run.lineage.depth > MAX_DEPTH {
             return Err(StepBlocked::for_now(format!(
-                "the `run` was not begun, because at most {MAX_DEPTH} `run`s can be inside each \
-                 other. Call them one after the other, for example in a loop instead of a recursion"
+                "the `run` call was not begun, because at most {MAX_DEPTH} `run` calls can be \
+                 inside each other. Make them one after the other, for example in a loop instead \
+                 of a recursion"
             )));
         }
         run.is_open = true;
@@ -260,7 +264,7 @@ impl<'a> OpenRun<'a> {
         let step_states = self.inner.get().and_then(|inner| inner.step_states());
         if step_states.is_some_and(|step_states| step_states.has_running_step()) {
             self.refuse_handlers(
-                "a `run` has ended without the result of a step, which may have taken effect",
+                "a `run` call has ended without the result of a step, which may have taken effect",
             );
         }
         self.failure = error.and_then(|error| self.failure_after(error));
@@ -334,9 +338,9 @@ impl Drop for OpenRun<'_> {
     /// canceled after it has awaited a step, also forbids all surrounding handlers to commit
     /// (S4.7).
     fn drop(&mut self) {
-        const DROPPED: &str = "a `run` was dropped, and a step of this attempt or of an earlier \
-            one may have taken effect. Always await each `run` to its end: use `join!` instead of \
-            `try_join!`, and put timeouts inside steps";
+        const DROPPED: &str = "a `run` call was dropped, and a step of this attempt or of an \
+            earlier one may have taken effect. Always await each `run` call to its end: use \
+            `join!` instead of `try_join!`, and put timeouts inside steps";
         let inner = self.inner.get();
         if inner.is_some_and(|inner| inner.calls_others()) {
             for handler in self.handlers() {

@@ -98,12 +98,12 @@ impl StepContext {
                 }
                 if !steps.leave_room_for(MAX_RESULT_BYTES) {
                     return Err(
-                        "the record of the handler around its `run` is full. Store large results \
-                         elsewhere, or split the work into several messages",
+                        "the record of the handler around its `run` call is full. Store large \
+                         results elsewhere, or split the work into several messages",
                     );
                 }
                 if !steps.record_label(step, entry.clone(), id.clone()).await {
-                    return Err("the attempt around its `run` has ended");
+                    return Err("the attempt around its `run` call has ended");
                 }
             }
             Ok(())

@@ -41,11 +41,12 @@ impl ParkedAge {
             |age| format!("{} days ago", age / Retention::days(1).as_secs()),
         );
         format!(
-            "a `run` inside the reprocessed handler was not begun: it has no record, but the stream \
-             record was parked {when}, so that record may have expired. If the function had a longer \
-             retention at that time, pass it to the builder's `retention`. Otherwise find out which \
-             `run`s have already taken effect, leave them out, and reprocess the item with \
-             `.retention(Retention::LONGEST)`. More: docs/parking.md#reprocess-a-parked-item"
+            "a `run` call inside the reprocessed handler was not begun: it has no record, but the \
+             stream record was parked {when}, so that record may have expired. If the function had \
+             a longer retention at that time, pass it to the builder's `retention`. Otherwise find \
+             out which `run` calls have already taken effect, leave them out, and reprocess the \
+             item with `.retention(Retention::LONGEST)`. More: \
+             docs/parking.md#reprocess-a-parked-item"
         )
     }
 }

@@ -152,7 +152,7 @@ impl StepStates {
             self.forget(name);
         }
         if name.text.is_empty() || name.text.len() > MAX_NAME_BYTES {
-            return Err("its name has to have 1 to 255 bytes");
+            return Err("its name must have 1 to 255 bytes");
         }
         if name.text.starts_with(LABEL) {
             return Err(

@@ -67,7 +67,8 @@ impl fmt::Display for StepSummary {
         let has_hashes = self.hides_names && !facts.is_empty();
         if self.other_calls || facts.is_empty() {
             facts.push(
-                "a `run`, or a call without a recorded result, may have taken effect".to_owned(),
+                "a `run` call, or a call without a recorded result, may have taken effect"
+                    .to_owned(),
             );
         }
         if has_hashes {

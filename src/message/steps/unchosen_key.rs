@@ -54,9 +54,9 @@ impl UnchosenKey {
         let mut parts = (0..key.len()).filter_map(|start| key.get(start..start + KEY_BYTES));
         parts.any(|part| downstream_keys.contains(part)).then(|| {
             format!(
-                "the `run` was not begun, because its key contains a downstream key and the service has \
-                 no key: a redrive by SQS gives a message a new id, and the `run` would take effect \
-                 again. {advice}"
+                "the `run` call was not begun, because its key contains a downstream key and the \
+                 service has no key: a redrive by SQS gives a message a new id, and the `run` call \
+                 would take effect again. {advice}"
             )
         })
     }

@@ -139,9 +139,9 @@ impl SweepWatch {
             Err(reason) => {
                 tracing::warn!(
                     reason,
-                    "could not check whether the outbox {table:?} has a relay, so the commit goes \
-                     on. If this keeps happening, check that the role has dynamodb:UpdateItem on \
-                     that table. {MANUAL}"
+                    "could not check whether the outbox {table:?} has a relay, so the commit \
+                     continues. If this keeps happening, check that the role has \
+                     dynamodb:UpdateItem on that table. {MANUAL}"
                 );
                 AFTER_A_FAILURE
             }

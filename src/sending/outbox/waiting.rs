@@ -107,7 +107,7 @@ impl Waiting {
         let (due, found) = match (self.is_behind, self.earliest, self.oldest) {
             (true, Some(due), _) => (
                 due,
-                "the relay is behind, and its next run goes on; the oldest row that it has read"
+                "the relay is behind, and its next run continues; the oldest row that it has read"
                     .to_owned(),
             ),
             (_, _, Some((due, id))) => (
@@ -129,7 +129,7 @@ impl Waiting {
                  reach SQS. More: docs/outbox.md#if-the-relay-fails"
             );
         } else if !self.is_behind && self.first_unreadable.is_none() && self.first_held.is_none() {
-            text += "; the relay is behind, and its next run goes on";
+            text += "; the relay is behind, and its next run continues";
         }
         if let Some(id) = self.first_unreadable {
             text += &format!(

@@ -40,8 +40,8 @@ pub(super) fn to_lambda(results: Vec<MessageResult>) -> Result<EventJson, Error>
         return Err(first);
     }
     let text = format!(
-        "{undone} of the {events} records of the event are not done; all of them come back, and those that \
-         are done will be duplicates"
+        "{undone} of the {events} records of the event are not done; all of them will be retried, \
+         and those that are done will be duplicates"
     );
     Err(Error::new(first.kind(), text).with_source(first))
 }
@@ -54,7 +54,7 @@ fn not_started(reason: Option<Reason>) -> Error {
         ),
         _ => Error::new(
             ErrorKind::Deadline,
-            "no time was left to start the event; raise the function's timeout",
+            "no time was left to start the event; increase the function's timeout",
         ),
     }
 }

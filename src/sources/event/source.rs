@@ -227,7 +227,8 @@ impl Event {
         let id = envelope::sns_message_id(notification).unwrap_or_default();
         delivery.fields_mut().message_id = id;
         Envelope::Sns.unwrap(&mut delivery).map_err(|_| {
-            let text = "the record of SNS has no notification in `Sns` with text as its `Message`";
+            let text =
+                "the record of SNS has no notification in `Sns` with a string as its `Message`";
             Error::new(ErrorKind::Decode, text)
         })?;
         Ok(Self::new(Sender::Sns, record.get(), delivery))

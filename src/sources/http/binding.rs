@@ -132,7 +132,7 @@ impl BoundPart {
             }
             Self::Query => {
                 "a request was rejected, because its key was used before with the values of a \
-                 repeated query parameter in a different order. The client has to keep that order \
+                 repeated query parameter in a different order. The client must keep that order \
                  when it retries"
             }
             Self::TemplateValues => {

@@ -120,9 +120,9 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
             StatusCode::UNPROCESSABLE_ENTITY,
             "This key was already used for a request with a different query or body. That request \
              may have taken effect, so use a new key only for a new operation. If your retries \
-             have to differ in a JSON field, ask the service's operator to name the fields that stay \
-             the same with `fingerprint_at`, after which the keys that are already used are no longer \
-             compared.",
+             need to differ in a JSON field, ask the service's operator to name the fields that \
+             stay the same with `fingerprint_at`, after which the keys that are already used are \
+             no longer compared.",
         ),
         ErrorKind::OtherOwner if error.kind() == ErrorKind::Handler => (
             StatusCode::UNPROCESSABLE_ENTITY,

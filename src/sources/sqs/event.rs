@@ -325,8 +325,8 @@ pub(super) fn response(
         Error::new(
             ErrorKind::Event,
             format!(
-                "{without_id} of the messages that are not done have no `messageId`, so they \
-                 can't be reported one by one; the whole batch fails and comes back, and the \
+                "{without_id} of the messages that are not done have no `messageId`, so they can't \
+                 be reported one by one; the whole batch fails and is redelivered, and the \
                  messages that are done will be duplicates"
             ),
         )

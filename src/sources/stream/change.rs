@@ -71,7 +71,7 @@ pub(super) fn parked_images(payload: &str) -> Result<[Option<&str>; 2], Error> {
 
 fn no_change() -> Error {
     unreadable(
-        "the text has neither `OldImage` nor `NewImage`; pass the `payload` of a parked change",
+        "the string has neither `OldImage` nor `NewImage`; pass the `payload` of a parked change",
     )
 }
 
@@ -87,8 +87,8 @@ pub(super) fn parse_image(
     let image = image.ok_or_else(|| no_image(name))?;
     serde_json::from_str(image).map_err(|error| {
         unreadable(format!(
-            "`{name}` is not a valid item: {}. Each attribute has to be in DynamoDB's JSON, such \
-             as {{\"N\": \"1\"}}",
+            "`{name}` is not a valid item: {}. Each attribute must be in DynamoDB's JSON, such as \
+             {{\"N\": \"1\"}}",
             json::describe(&error)
         ))
     })

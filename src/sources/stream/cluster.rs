@@ -61,10 +61,10 @@ impl Cluster {
         match self {
             Self::Stable(_) => None,
             Self::Renamed(_) => Some(KeyRisk::Warning(
-                "`original_servers` has no effect on a mapping for Amazon MSK, whose keys contain \
-                 the cluster's ARN. If a self-managed mapping has read this cluster before, start \
-                 the new mapping after the records that it has completed, or they run again. \
-                 More: docs/streams.md#self-managed-clusters",
+                "`original_servers` has no effect on an event source mapping for Amazon MSK, whose \
+                 keys contain the cluster's ARN. If a self-managed mapping has read this cluster \
+                 before, start the new mapping after the records that it has completed, or they \
+                 run again. More: docs/streams.md#self-managed-clusters",
             )),
             Self::Listed(servers) => Some(KeyRisk::Refusal(format!(
                 "the keys of a self-managed Kafka cluster contain its bootstrap servers, and a new \

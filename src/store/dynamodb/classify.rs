@@ -367,8 +367,8 @@ fn contended(
              at once or spread the writes over several items"
         ),
         _ => format!(
-            "DynamoDB throttles {item}; raise the capacity of its table and indexes, or spread the writes \
-             over more partition keys"
+            "DynamoDB throttles {item}; increase the capacity of its table and indexes, or spread \
+             the writes over more partition keys"
         ),
     };
     StoreError::new(failure, format!("the transaction was canceled: {cause}"))

@@ -149,7 +149,7 @@ impl fmt::Display for SyntaxError<'_> {
             ),
             Self::ListWithoutIn => f.write_str("has a list without `IN` or a function before it"),
             Self::TextAfterEnd => {
-                f.write_str("goes on after its end; join conditions with `AND` or `OR`")
+                f.write_str("continues after its end; join conditions with `AND` or `OR`")
             }
 
             Self::NoClause => f.write_str("has a part outside of `SET`, `REMOVE`, `ADD` and `DELETE`"),

@@ -225,7 +225,7 @@ impl Update {
             self.fail(|| unmarked("name", '#', &placeholder));
         }
         if name.is_empty() {
-            self.fail(|| format!("the name {placeholder:?} stands for an empty text"));
+            self.fail(|| format!("the name {placeholder:?} stands for an empty string"));
         }
         if self.names.insert(placeholder.clone(), name).is_some() {
             self.fail(|| format!("the name {placeholder:?} is given twice; give it once"));

@@ -46,8 +46,8 @@ gaps! {
     AlreadyDone: "a message was already done before the test, so it is a duplicate in every case and its handler was \
         not tested. Use a new sandbox, or give the message a new key",
     /// The function sent no request into which the test kit could inject a fault.
-    NoRequest: "the function sent no request for any message, so the kit could not inject a fault into one. Check \
-        that your messages can be decoded and have a key",
+    NoRequest: "the function sent no request for any message, so the test kit could not inject a \
+        fault into one. Check that your messages can be decoded and have a key",
     /// A message that its producer resends would get a new key, and take effect twice.
     NotSentAgain: "not tried: the producer sends a message again, because the copy would get a new key and take \
         effect twice. If your data has an id that no other message has, set `.key(…)` or `.key_by(…)` to it, and on a deployed \
@@ -58,12 +58,12 @@ gaps! {
     NotMoved: "not tried: a redrive from the dead-letter queue. A redrive replaces the deduplication id and the \
         sender id, and your key depends on one of them. Send that value in the body, and take the key from there",
     /// Some messages fail even without a fault.
-    NotDone: "in a run without a fault, some messages were not done either, so the kit no longer requires that each \
-        case finishes its messages. If those messages are meant to fail, let the invariant assert that all other \
-        messages took effect",
+    NotDone: "in a run without a fault, some messages were not done either, so the test kit no \
+        longer requires that each case finishes its messages. If those messages are meant to fail, \
+        let the invariant assert that all other messages took effect",
     /// A request got a 4xx response, or a stream record was parked.
-    Refused: "a request was answered with 4xx, or a stream record was parked, and the kit counted that as done. If \
-        you did not expect this, check the test's input",
+    Refused: "a request was answered with 4xx, or a stream record was parked, and the test kit \
+        counted that as done. If you did not expect this, check the test's input",
     /// The function panicked.
     Panicked: "the function panicked, which fails only that delivery and not the test. If the panic came from an \
         assertion, move the assertion into the invariant",
@@ -71,9 +71,10 @@ gaps! {
     BlindInvariant: "the invariant reads nothing from the sandbox that it receives, so the work of one case can hide \
         that another case lost its work. Read tables and fakes from the invariant's argument",
     /// The cases share state outside their sandboxes, but the test does not call `one_at_a_time`.
-    SharedState: "the cases ran one at a time, because they share state outside their sandboxes or because the \
-        invariant fails when it is called twice. Keep such state in `sandbox.fake()`, and do not change it in the \
-        invariant. If the state has to stay outside, use `every_fault().one_at_a_time()`",
+    SharedState: "the cases ran one at a time, because they share state outside their sandboxes or \
+        because the invariant fails when it is called twice. Keep such state in `sandbox.fake()`, \
+        and do not change it in the invariant. If the state must stay outside, use \
+        `every_fault().one_at_a_time()`",
     /// The test uses fakes of the sandbox on which it was started.
     OuterFakes: "the test uses fakes of the outer sandbox, on which you started the test, but each case has its own \
         sandbox with its own fakes. Take the fakes from the sandbox that `function` receives, and put their initial \
@@ -100,16 +101,18 @@ gaps! {
         write or message in the handler's `Transaction` instead. If the order of your messages matters, see \
         docs/fifo.md#forward-to-a-fifo-queue",
     /// The handler's own retries last longer than the test kit's outages.
-    LongPauses: "not tried: the end of your own retries, where your code gives up. The kit's outages last only a few \
-        real seconds, and your pauses between retries take longer. Shorten the pauses in the test",
+    LongPauses: "not tried: the end of your own retries, where your code gives up. The test kit's \
+        outages last only a few real seconds, and your pauses between retries take longer. Shorten \
+        the pauses in the test",
     /// A step used no fake of its sandbox.
     UnseenCalls: "a step used no fake of the case, so it may have called something outside its sandbox, where the \
         call of one case can hide that another case lost its call. Use `sandbox.provider()` or `sandbox.fake()`. If \
         your steps call no other service, or only a fake that keeps its state in a table of the sandbox, you can \
         accept this gap",
     /// A spawned task made a call or sent a request.
-    SpawnedCalls: "not judged: a spawned task made a call or sent a request. Lambda can lose that work when the \
-        invocation ends, and the kit cannot imitate this loss. Make sure that the handler awaits the task",
+    SpawnedCalls: "not judged: a spawned task made a call or sent a request. Lambda can lose that \
+        work when the invocation ends, and the test kit cannot imitate this loss. Make sure that \
+        the handler awaits the task",
     /// Stream records with different ordering keys share a shard.
     OneShard: "not tried: records with different ordering keys run in separate Lambda environments, because some of \
         these keys share a shard. Give the stream more shards with `.shards(…)`",
@@ -126,8 +129,9 @@ gaps! {
         lease. Lambda retries only twice, so it would then drop the event. Lower `min_lease`, or put a queue in \
         front of the function",
     /// A crash at a call to a fake has poisoned a mutex.
-    Poisoned: "not judged: the kit crashed the function at a call while a mutex was locked. That poisoned the mutex, \
-        which a real crash would not do. Release the lock before you record the call",
+    Poisoned: "not judged: the test kit crashed the function at a call while a mutex was locked. \
+        That poisoned the mutex, which a real crash would not do. Release the lock before you \
+        record the call",
     /// The function sent a request that the sandbox's SQS does not support.
     UnknownToSqs: "not judged: the function sent a request that the sandbox's SQS does not support. If it is \
         `DeleteMessage`, remove it and let Lambda delete the message. A message that you delete before the commit is \

@@ -63,7 +63,7 @@ impl fmt::Display for Injection {
                 let request = &format!("request {} ({request})", number + 1);
                 let outage = outage.map_or("", |reach| match reach {
                     Reach::Operation => " (its retries fail, too)",
-                    Reach::Tables => " (its retries fail, too), and another environment goes on",
+                    Reach::Tables => " (its retries fail, too), and another environment continues",
                     Reach::Service => ", and its whole service is down from then on",
                 });
                 write!(f, "{}{outage}{follow_up}", FaultSentence { request, fault })
@@ -165,7 +165,7 @@ impl fmt::Display for FollowUp {
             Self::RetryAtOnce => ", and the retry comes at once",
             Self::RetrySoon => ", and the retry comes after one timeout",
             Self::TakeOver => ", and another one takes over",
-            Self::NextGoesFirst => ", and goes on after the next delivery",
+            Self::NextGoesFirst => ", and continues after the next delivery",
             Self::Copy => ", and the producer sends the message again before the retry",
             Self::CopyAtOnce => ", and the producer sends the message again at once",
             Self::Redrive => ", and a redrive by SQS gives the messages new ids",

@@ -10,9 +10,10 @@ use super::terminal;
 use crate::failure::Failure;
 use crate::{TestError, open_files};
 
-pub(super) const OTHER_SANDBOX: &str = "the function sent no request through the sandbox of its case, so the kit \
-    cannot inject a fault. Unless an error or a redirect below shows another cause, build your service inside the \
-    closure `function`, from the sandbox that `function` receives";
+pub(super) const OTHER_SANDBOX: &str = "the function sent no request through the sandbox of its \
+    case, so the test kit cannot inject a fault. Unless an error or a redirect below shows another \
+    cause, build your service inside the closure `function`, from the sandbox that `function` \
+    receives";
 
 pub(super) const OUTER_CALLS: &str = "a call was recorded in the `Calls` of the outer sandbox, on which you started \
     the test. All cases share that counter, so a lost call would go unnoticed. Take `Calls` from the sandbox that \
@@ -20,13 +21,14 @@ pub(super) const OUTER_CALLS: &str = "a call was recorded in the `Calls` of the 
 
 pub(super) const DOES_NOT_FIT: &str = "the event does not fit the type that the function takes";
 
-pub(super) const DISCARDED: &str = "messages were not done before the stream discarded them. The kit allows five \
-    deliveries plus one for each fault, and the stream's own retries and maximum age have to outlast the lease of a \
-    crashed invocation. A case can have two crashes, so set `max_record_age` to at least three function timeouts";
+pub(super) const DISCARDED: &str = "messages were not done before the stream discarded them. The \
+    test kit allows five deliveries plus one for each fault, and the stream's own retries and \
+    maximum age must outlast the lease of a crashed invocation. A case can have two crashes, so \
+    set `max_record_age` to at least three function timeouts";
 
-pub(super) const LATE_DUPLICATE: &str = "\nThe invariant held until the kit delivered a late duplicate, up to six \
-    function timeouts later. If that duplicate was `completed` again, check that its key stays the same, and that \
-    the retention is longer than this delay.";
+pub(super) const LATE_DUPLICATE: &str = "\nThe invariant held until the test kit delivered a late \
+    duplicate, up to six function timeouts later. If that duplicate was `completed` again, check \
+    that its key stays the same, and that the retention is longer than this delay.";
 
 pub(super) const TOO_OLD: &str = "the stream delivered nothing, because its records are older than its maximum age. \
     Set the clock before you put the records into the stream";
@@ -46,8 +48,8 @@ pub(super) const OWN_CLAIM: &str = "\nYour function sets `Claim::AtCommit` itsel
     says `claim-first`. With that setting, the handler also runs for a duplicate.";
 
 #[cfg(feature = "outbox")]
-pub(super) const OWN_OUTBOX: &str = "\nYour function has its own outbox, whose relay the kit cannot run. Use \
-    `sandbox.outbox()` in the test.";
+pub(super) const OWN_OUTBOX: &str = "\nYour function has its own outbox, whose relay the test kit \
+    cannot run. Use `sandbox.outbox()` in the test.";
 
 pub(super) const NOT_ROUTED: &str = "every request was rejected before it reached the crate. Check the path, the \
     method and the headers of your requests";
@@ -58,9 +60,9 @@ pub(super) const HOLDS_ALONE: &str = "\nThis case passed when it ran again alone
 pub(super) const SHARED_TABLES: &str = "\nLAMBDA_IDEMPOTENCY_TEST_ENDPOINT is set, so all tests share their tables and \
     can disturb each other. Unset the variable, or run `cargo test -- --test-threads=1`.";
 
-pub(super) const LEFT_STATE: &str = "\nBefore this case, the kit ran your function to plan the cases, and that run \
-    may have left state outside its sandbox. If so, use `every_fault().one_at_a_time()`, and let the invariant reset \
-    that state before it asserts.";
+pub(super) const LEFT_STATE: &str = "\nBefore this case, the test kit ran your function to plan \
+    the cases, and that run may have left state outside its sandbox. If so, use \
+    `every_fault().one_at_a_time()`, and let the invariant reset that state before it asserts.";
 
 const OTHERS_LEFT_OUT: &str = "FAULT_CASE has left out all other cases, so unset it to run the whole test. If the test \
     tries several functions or sets of messages, the number applies to each of them, so comment out those that come \
@@ -159,8 +161,9 @@ pub(super) fn failed(number: usize, case: &Case, problem: &str, may_overtake: bo
     let mut text = format!("case {number} {case}\n{problem}");
     text.truncate(text.trim_end().len());
     if case.injections.is_empty() && case.mode.claim() == Claim::AtCommit {
-        text += "\nThis case uses `Claim::AtCommit`, with which the handler also runs for a duplicate. If your \
-                 function will never use that mode, set `.claim(Claim::First)`, and the kit skips it.";
+        text += "\nThis case uses `Claim::AtCommit`, with which the handler also runs for a \
+                 duplicate. If your function will never use that mode, set `.claim(Claim::First)`, \
+                 and the test kit skips it.";
     }
     let is_reversed = case.order.sequence == Sequence::Reversed;
     if is_reversed || (may_overtake && !case.injections.is_empty()) {
@@ -173,9 +176,9 @@ pub(super) fn failed(number: usize, case: &Case, problem: &str, may_overtake: bo
                  requests.";
     }
     if case.crash_at_a_call().is_some_and(|point| !point.can_fail) {
-        text += "\nThe kit crashes the function at each call that the sandbox's `Calls` records. If this crash falls \
-                 in the middle of what is a single call to the real service, make `Calls` a field of your own fake, \
-                 where it only counts.";
+        text += "\nThe test kit crashes the function at each call that the sandbox's `Calls` \
+                 records. If this crash falls in the middle of what is a single call to the real \
+                 service, make `Calls` a field of your own fake, where it only counts.";
     }
     if let Some(advice) = open_files::shortage() {
         text = text + "\n" + &advice;

@@ -357,7 +357,7 @@ fn describe_request(sent: &Sent) -> String {
             sent.operation,
             describe_target(sent)
         ),
-        _ if sent.is_run_note() => format!("the write that notes a `run` in the record{of}"),
+        _ if sent.is_run_note() => format!("the write that notes a `run` call in the record{of}"),
         (_, Some(step)) if sent.is_label() => format!("the write that announces step {step:?}{of}"),
         (_, Some(step)) => format!("the write that saves step {step:?}{of}"),
         (request, None) => format!("the {request}{of}"),

@@ -207,7 +207,7 @@ impl SqsApi {
                     done.push(json!({ "Id": entry["Id"] }));
                 }
                 None => {
-                    let why = "VisibilityTimeout has to end within 43200 seconds of the receive";
+                    let why = "VisibilityTimeout must end within 43200 seconds of the receive";
                     failed.push(refused(&entry["Id"], "InvalidParameterValue", why));
                 }
             }

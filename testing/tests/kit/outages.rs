@@ -86,7 +86,7 @@ async fn a_refunded_key_is_unknown_to_another_environment() {
             })
         })
     });
-    fails_with(end.await, "another environment goes on");
+    fails_with(end.await, "another environment continues");
 }
 
 #[tokio::test]

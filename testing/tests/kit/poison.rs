@@ -72,7 +72,10 @@ async fn the_other_records_of_a_stream_still_come_as_late_duplicates() -> Result
             stream.put(key, &1);
         }
         let end = first(0, &lab).run_stream_boxed(wire, stream, is_counted_once);
-        fails_with(end.await, "held until the kit delivered a late duplicate");
+        fails_with(
+            end.await,
+            "held until the test kit delivered a late duplicate",
+        );
     }
     Ok(())
 }

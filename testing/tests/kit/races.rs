@@ -95,6 +95,6 @@ async fn the_retry_of_another_event_during_a_stall_is_no_takeover() -> Result<()
     let end = first(usize::MAX, &shop().await?)
         .run_events_boxed(wire, events, two_are_taken)
         .await;
-    fails_with(end, "and goes on after the next delivery");
+    fails_with(end, "and continues after the next delivery");
     Ok(())
 }

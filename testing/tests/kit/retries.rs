@@ -86,7 +86,7 @@ async fn a_stream_needs_retries_that_outlast_a_lease() -> Result<(), TestError> 
             .run_stream_boxed(wire, &stream, async |_| Ok(()))
             .await
     };
-    fails_with(with(1).await, "have to outlast the lease");
+    fails_with(with(1).await, "must outlast the lease");
     with(2).await?;
     Ok(())
 }

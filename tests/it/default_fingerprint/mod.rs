@@ -232,7 +232,7 @@ async fn an_exception_with_a_short_retention_refuses_the_batch() -> Result<(), T
         let batch = crate::support::batch([crate::support::Record::new("m", body(40, 1))]);
         let error = refusing.process(batch, &context).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Configuration);
-        for advice in ["Raise the retention", "`without_fingerprint()`"] {
+        for advice in ["Increase the retention", "`without_fingerprint()`"] {
             assert!(error.to_string().contains(advice), "{error}");
         }
         assert!(shop.sandbox.items::<Value>("totals").await?.is_empty());

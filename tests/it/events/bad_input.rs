@@ -176,5 +176,10 @@ async fn an_id_that_stands_for_none_is_no_key() {
         .event(async |_: Message<Value, Event>| Ok(()));
     let event = json!({ "id": "None", "detail-type": "Paid", "source": "shop", "detail": {} });
     invoke(&lab, &service, &event).await.unwrap_err();
-    assert!(lab.take_report().error.unwrap().contains("the text `None`"));
+    assert!(
+        lab.take_report()
+            .error
+            .unwrap()
+            .contains("the string `None`")
+    );
 }

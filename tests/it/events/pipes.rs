@@ -516,7 +516,7 @@ async fn a_batch_that_comes_back_whole_finds_its_done_records_together() {
     assert_eq!(lab.wire.take_operations(), ["BatchGetItem"]);
     let error = invoke(&lab, &service, of_kafka([1, 2, 1])).await;
     let error = error.unwrap_err().to_string();
-    assert!(error.contains("another payload"), "{error}");
+    assert!(error.contains("a different payload"), "{error}");
     lab.wire
         .next("BatchGetItem", Fault::code("AccessDeniedException"));
     invoke(&lab, &service, of_kafka([1; 5])).await.unwrap();
@@ -544,7 +544,7 @@ async fn a_moved_message_that_has_lost_its_identity_is_warned_of() {
             json!({ "dataType": "String", "stringValue": identity });
         let logs = Logs::listen();
         invoke(&lab, &service!(lab), json!([moved])).await.unwrap();
-        assert_eq!(logs.text().contains("belongs to another body"), is_lost);
+        assert_eq!(logs.text().contains("belongs to a different body"), is_lost);
     }
 }
 

@@ -313,7 +313,7 @@ async fn results_of_steps_belong_to_the_body_of_an_event_with_a_doubtful_id() {
         for (amount, is_other) in [(10, false), (5_000, true), (10, false)] {
             let _ = invoke(&lab, &service, event(amount)).await;
             let error = lab.take_report().error.unwrap();
-            assert_eq!(error.contains("another payload"), is_other, "{error}");
+            assert_eq!(error.contains("a different payload"), is_other, "{error}");
         }
         assert_eq!(calls.made(), 1);
     }

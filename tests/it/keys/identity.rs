@@ -310,6 +310,6 @@ async fn an_identity_next_to_other_bytes_is_warned_of() {
         let moved = Record::new("m-2", body)
             .message_attribute(Delivery::IDENTITY_ATTRIBUTE, identity.clone());
         assert!(lab.failures(&service, batch([moved])).await.is_empty());
-        assert_eq!(logs.text().contains("belongs to another body"), is_lost);
+        assert_eq!(logs.text().contains("belongs to a different body"), is_lost);
     }
 }

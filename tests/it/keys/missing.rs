@@ -93,7 +93,7 @@ async fn a_real_nil_uuid_gets_another_text_and_the_other_keys_stay() {
     let by_id = service.clone().key(pointer("/id"));
     assert_eq!(lab.failures(&by_id, both()).await, ["nil"]);
     let mut errors = lab.take_reports().into_iter().filter_map(|one| one.error);
-    assert!(errors.any(|error| error.contains("let `key_by` return another text")));
+    assert!(errors.any(|error| error.contains("let `key_by` return a different string")));
 
     let real_id = nil.clone();
     let renamed = service.key_by(move |payment: &Payment| match &payment.id {

@@ -443,7 +443,7 @@ async fn nothing_is_committed_after_a_run_was_dropped_in_its_step() {
         });
         let error = again.await.unwrap_err().to_string();
         assert!(error.contains("of an unfinished `run`"), "{error}");
-        assert!(logs.text().contains("a `run` was dropped"));
+        assert!(logs.text().contains("a `run` call was dropped"));
     }
 }
 
@@ -500,7 +500,7 @@ async fn a_run_that_returns_stops_its_handler_only_if_it_has_left_a_step_behind(
             declined()
         });
         assert_eq!(ended.await.is_ok(), is_committed);
-        assert!(!logs.text().contains("a `run` was dropped"));
+        assert!(!logs.text().contains("a `run` call was dropped"));
     }
 }
 

@@ -86,7 +86,7 @@ async fn a_run_that_has_not_seen_its_record_is_no_decline_after_an_earlier_attem
         assert_eq!(ended.await.is_err(), follows_another);
         let is_warned = logs
             .text()
-            .contains("although a `run` in its handler has failed");
+            .contains("although a `run` call in its handler has failed");
         assert_eq!(is_warned, !follows_another);
     }
 }
@@ -153,7 +153,7 @@ async fn a_handler_that_goes_on_without_the_result_of_a_run_that_is_done_is_warn
     assert_eq!(ended.await.unwrap(), Done::Completed(0));
     assert!(
         logs.text()
-            .contains("although a `run` in its handler has failed")
+            .contains("although a `run` call in its handler has failed")
     );
 }
 
@@ -188,7 +188,7 @@ async fn a_run_that_is_refused_by_a_record_with_results_is_no_silent_decline() {
         assert_eq!(ended.await.is_err(), is_held);
         assert_eq!(
             logs.text()
-                .contains("although a `run` in its handler has failed"),
+                .contains("although a `run` call in its handler has failed"),
             !is_held
         );
     }
@@ -264,7 +264,7 @@ async fn a_run_without_steps_that_is_dropped_in_its_work_is_named() {
         Err(HandlerError::permanent("not paid"))
     });
     let error = failed.await.unwrap_err().to_string();
-    assert!(error.contains("a `run`, or a call"), "{error}");
+    assert!(error.contains("a `run` call, or a call"), "{error}");
     let ended = run(&lab, async |outer| {
         dropped("b", outer).await;
         declined()
@@ -288,7 +288,7 @@ async fn a_dropped_run_is_told_of_a_call_only_if_it_has_taken_a_downstream_key()
         let deadline = lab.clock.now() + Duration::from_secs(30);
         let dropped = idempotency.run("k", &(), deadline, work);
         tokio::select! { _ = dropped => panic!(), _ = has_entered => {} }
-        assert_eq!(logs.text().contains("a `run` was dropped"), takes_key);
+        assert_eq!(logs.text().contains("a `run` call was dropped"), takes_key);
     }
 }
 
@@ -302,7 +302,7 @@ async fn a_final_error_says_that_a_run_may_have_taken_effect() {
             Err(HandlerError::permanent("no address"))
         });
         let error = refused.await.unwrap_err().to_string();
-        assert!(error.contains("a `run`, or a call"), "{error}");
+        assert!(error.contains("a `run` call, or a call"), "{error}");
     }
 }
 

@@ -149,7 +149,7 @@ async fn a_stale_message_without_an_alternative_keeps_the_results_of_its_steps()
     assert_eq!(ended.await.unwrap(), Done::Stale);
     let record = lab.record(CALL).await.unwrap();
     assert_eq!(record["steps"].as_m().unwrap()["a"], text("7"));
-    assert!(logs.text().contains("has to be undone"));
+    assert!(logs.text().contains("must be undone"));
 }
 
 #[tokio::test]
@@ -170,7 +170,7 @@ async fn a_stale_charge_is_logged_before_its_commit_can_outlive_the_process() {
         ended = ended => panic!("{ended:?}"),
         () = dies => {}
     }
-    assert!(logs.text().contains("has to be undone"), "{}", logs.text());
+    assert!(logs.text().contains("must be undone"), "{}", logs.text());
 }
 
 #[tokio::test]

@@ -324,7 +324,7 @@ async fn a_result_that_comes_after_another_attempt_has_completed_is_logged() {
         Ok(Transaction::new().returning(attempt.step("charge", overtaken).await?))
     });
     assert_eq!(ended.await.unwrap(), Done::Duplicate(None));
-    assert!(logs.text().contains("has to be undone"));
+    assert!(logs.text().contains("must be undone"));
 }
 
 #[tokio::test]

@@ -175,7 +175,7 @@ async fn the_reason_of_a_parked_item_names_the_call_of_a_skipped_run() {
     assert!(!shard.deliver(Charge::InRun).await);
     assert!(shard.deliver(Charge::Skipped).await);
     let reason = shard.parked("reason").await;
-    let call = "the step \"charge\" of an unfinished `run` may have taken effect";
+    let call = "the step \"charge\" of an unfinished `run` call may have taken effect";
     assert!(reason.contains(call), "{reason}");
 
     // A person has read the reason, so the reprocessing may skip that `run`.

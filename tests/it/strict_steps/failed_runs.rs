@@ -84,7 +84,7 @@ async fn fall_back_after(story: Story) -> Fallback {
     assert_eq!(ended, expected.ok_or(ErrorKind::Handler), "{story:?}");
     if !has_paid {
         Fallback::Refused
-    } else if logs.text().contains("although a `run` in its handler") {
+    } else if logs.text().contains("although a `run` call in its handler") {
         Fallback::Warned
     } else {
         Fallback::Silent

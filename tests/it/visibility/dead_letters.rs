@@ -56,7 +56,7 @@ async fn ten_dead_letters_share_a_request() {
     assert_eq!(deliver(&lab, &failures(25)).await, (0, 3));
     assert_eq!(deliver(&lab, &failures(10)).await, (0, 1));
     assert_eq!(deliver(&lab, &failures(11)).await, (0, 2));
-    let line = "25 messages that can never succeed were sent";
+    let line = "25 poison messages were sent";
     assert!(logs.text().contains(line));
 }
 

@@ -118,7 +118,7 @@ async fn a_moved_message_keeps_its_downstream_keys_also_without_a_key() {
 async fn the_log_says_how_many_messages_were_moved() {
     let (lab, logs) = (lab().await, Logs::listen());
     let _ = moved(&lab, &refusing(&lab), &sqs::json(&1)).await;
-    let line = "1 messages that can never succeed were sent to the dead-letter queue";
+    let line = "1 poison messages were sent to the dead-letter queue";
     assert!(logs.text().contains(line), "{}", logs.text());
 }
 

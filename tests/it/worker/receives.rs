@@ -236,7 +236,7 @@ async fn a_handler_that_runs_out_of_time_is_told_the_setting_of_the_worker() -> 
     let (lab, logs) = (with_group([1]).await, Logs::listen());
     drain(&lab, working(&lab, |_| Ok(18 * SECOND)), FIFO).await?;
     let error = logs.text();
-    assert!(error.contains("raise the worker's `timeout`"), "{error}");
+    assert!(error.contains("increase the worker's `timeout`"), "{error}");
     assert!(!error.contains("function"), "{error}");
     Ok(())
 }
@@ -264,7 +264,7 @@ async fn a_run_that_runs_out_of_time_is_told_the_setting_of_the_worker() -> Resu
     };
     drain(&lab, lab.idempotency().build()?.sqs(handler), FIFO).await?;
     let error = errors.try_recv().unwrap();
-    assert!(error.contains("raise the worker's `timeout`"), "{error}");
+    assert!(error.contains("increase the worker's `timeout`"), "{error}");
     assert!(!error.contains("function"), "{error}");
     Ok(())
 }

@@ -54,8 +54,8 @@ pub(super) fn present(feed: &Feed<'_>) -> Verdict {
         _ => "DeadLetterQueue",
     };
     problem(
-        "the queue has no dead-letter queue: a message that can't succeed comes back until its \
-         retention ends, and is lost then"
+        "the queue has no dead-letter queue: a poison message is redelivered until its retention \
+         ends, and is lost then"
             .to_owned()
             + LONGER_REDELIVERY,
         format!(
@@ -137,8 +137,8 @@ pub(super) fn fifo_batch_receives(feed: &Feed<'_>) -> Verdict {
     // More receives do not help, because each one counts for the whole batch.
     problem(
         format!(
-            "in batches of {size}, healthy messages come back together with a failed one of their \
-             group, and follow it to the dead-letter queue after {receives} receives"
+            "in batches of {size}, healthy messages are redelivered together with a failed one of \
+             their group, and follow it to the dead-letter queue after {receives} receives"
         ),
         "BatchSize: 1 # or let retry control move permanent failures at once",
         update(feed.mapping, "--batch-size 1"),

@@ -90,11 +90,14 @@ pub(super) fn time_for_a_batch(feed: &Feed<'_>) -> Verdict {
     let fitting = timeout * 1000 * MESSAGES_AT_ONCE / MIN_MESSAGE_MILLIS;
     Problem::new(
         format!(
-            "each of {size} messages has {millis} ms in a function that ends after {timeout} s: the rest \
-             comes back unprocessed, and that counts toward maxReceiveCount"
+            "each of {size} messages has {millis} ms in a function that ends after {timeout} s: \
+             the rest is redelivered unprocessed, and that counts toward maxReceiveCount"
         ),
         format!("BatchSize: {fitting}"),
-        feed.update(&format!("--batch-size {fitting}")),).demanding(u64::MAX - fitting).into()
+        feed.update(&format!("--batch-size {fitting}")),
+    )
+    .demanding(u64::MAX - fitting)
+    .into()
 }
 
 pub(super) fn enabled(mapping: &Mapping, _: &Function) -> Verdict {

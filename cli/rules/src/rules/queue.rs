@@ -62,7 +62,7 @@ impl Feed<'_> {
                 .is_ok_and(|kept| receives.saturating_mul(needed) >= *kept)
         {
             description += &format!(
-                "; the queue's retention then has to exceed {} s (LI008)",
+                "; the queue's retention must then exceed {} s (LI008)",
                 receives * needed
             );
         }
@@ -86,9 +86,10 @@ pub(super) fn visibility(feed: &Feed<'_>) -> Verdict {
         return feed.window().map(|_| Ruling::Pass);
     }
     let description = format!(
-        "the visibility timeout is {hidden} s where {needed} s are needed, {TIMEOUTS_IN_VISIBILITY} times the \
-         function's timeout of {timeout} s and the window of {window} s: messages come back while they run, and each \
-         delivery counts toward maxReceiveCount"
+        "the visibility timeout is {hidden} s where {needed} s are needed, \
+         {TIMEOUTS_IN_VISIBILITY} times the function's timeout of {timeout} s and the window of \
+         {window} s: messages are redelivered while they run, and each delivery counts toward \
+         maxReceiveCount"
     );
     feed.hide_longer(description, needed).into()
 }

@@ -94,14 +94,16 @@ pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
     let value = needed.div_ceil(unit);
     Problem::new(
         format!(
-            "the retention of records is {}, and messages can come back for {}: the last ones run again",
+            "the retention of records is {}, and messages can be redelivered for {}: the last ones \
+             run again",
             period(kept),
             period(needed)
         ),
-        format!(
-            "{variable}: \"{value}\" # a variable, which your code has to pass to `retention`"
-        ),
-        "",).demanding(needed).into()
+        format!("{variable}: \"{value}\" # a variable, which your code must pass to `retention`"),
+        "",
+    )
+    .demanding(needed)
+    .into()
 }
 
 /// Returns a note on the retention that the check assumes, if the function's variable is missing or
@@ -174,9 +176,10 @@ pub(super) fn key(table: &Table) -> Verdict {
         .collect();
     Problem::new(
         format!(
-            "the key is {}, and has to be the string {KEY} (S) alone, unless your function sets \
-             AttributeNames. First check that the function's variable, or --table, names the idempotency table. \
-             The fix replaces the table and loses all its items: messages whose records it holds can run again",
+            "the key is {}, and must be the string {KEY} (S) alone, unless your function sets \
+             AttributeNames. First check that the function's variable, or --table, names the \
+             idempotency table. The fix replaces the table and loses all its items: messages whose \
+             records it holds can run again",
             parts.join(" and ")
         ),
         format!(
@@ -279,12 +282,18 @@ pub(super) fn capacity(table: &Table) -> Verdict {
     }
     Problem::new(
         format!(
-            "{units} write units per second are provisioned, and one batch of {largest} takes about \
-             {needed}: commits are throttled, and messages come back"
+            "{units} write units per second are provisioned, and one batch of {largest} takes \
+             about {needed}: commits are throttled, and messages are redelivered"
         ),
-        format!("BillingMode: PAY_PER_REQUEST; remove {}", table.kind.capacity()),
+        format!(
+            "BillingMode: PAY_PER_REQUEST; remove {}",
+            table.kind.capacity()
+        ),
         format!(
             "aws dynamodb update-table --table-name {} --billing-mode PAY_PER_REQUEST",
             table.name
-        ),).in_the(place(table)).into()
+        ),
+    )
+    .in_the(place(table))
+    .into()
 }

@@ -57,9 +57,10 @@ pub(super) fn check(
         .filter(|mapping| mapping.properties[SUBSCRIPTION] == true)
     {
         tally.report.notes.push(format!(
-            "an {SUBSCRIPTION} takes few settings: to fix {} of {}, make it an event of the type SQS. SAM then \
-             drops the subscription, the queue's policy and any queue of its own, and no message arrives. These \
-             have to stay, so declare them yourself: see cli/explain.md#sns-events-with-a-queue",
+            "an {SUBSCRIPTION} takes few settings: to fix {} of {}, make it an event of the type \
+             SQS. SAM then drops the subscription, the queue's policy and any queue of its own, \
+             and no message arrives. These must stay, so declare them yourself: see \
+             cli/explain.md#sns-events-with-a-queue",
             event.id, function.id
         ));
     }

@@ -304,7 +304,7 @@ fn the_note_on_an_sqs_subscription_says_what_has_to_stay() {
         let notes = Stack::good().with(&event).report().notes.concat();
         for part in [
             "the subscription, the queue's policy and any queue of its own",
-            "have to stay",
+            "must stay",
             "cli/explain.md#sns-events-with-a-queue",
         ] {
             assert!(notes.contains(part), "{notes}");

@@ -25,7 +25,7 @@ use crate::output::{Exit, confirm, print_line, tell};
 use crate::record_id::RecordId;
 
 const PAST_A_NOTE: &str =
-    "A dead letter with this key needs `redrive --repeat-expired --accept MESSAGE_ID`";
+    "A dead-lettered message with this key needs `redrive --repeat-expired --accept MESSAGE_ID`";
 
 /// Shows the records, asks for confirmation, and deletes them.
 pub(crate) async fn forget(arguments: Forget) -> Result<Exit, Failure> {

@@ -9,8 +9,9 @@ use crate::output::{print_line, tell};
 use crate::record_id::RecordId;
 use crate::records::{State, UNLISTED, calls, may_be_parked, steps};
 
-const UNDO_FIRST: &str = "without its record, a message runs again when it comes back: first undo its writes, or they are applied a second time";
-const OTHER_KEY: &str = "If the handler has a `run` with another key, stop";
+const UNDO_FIRST: &str = "without its record, a message runs again when it is redelivered: first \
+    undo its writes, or they are applied a second time";
+const OTHER_KEY: &str = "If the handler has a `run` call with a different key, stop";
 const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that item first, or the work can take effect twice";
 
 /// Says in one line why a record is not deleted.
@@ -22,7 +23,7 @@ pub(super) fn kept(id: &str, why: &str, topic: Topic) -> Result<(), Failure> {
 pub(super) fn unnamed_runs(plan: &Plan<'_>, runs: &[(RecordId, Record)]) -> Result<(), Failure> {
     for (id, run) in runs.iter().filter(|(id, _)| !plan.named.contains(id)) {
         let state = State::from_record(run, plan.now);
-        let line = format!("{id}: {state}; kept, because it belongs to a call of `run`");
+        let line = format!("{id}: {state}; kept, because it belongs to a `run` call");
         print_line(&Topic::ForgetRun.after(&line))?;
     }
     Ok(())
@@ -37,9 +38,9 @@ pub(super) fn deletion(plan: &Plan<'_>, found: &Found) -> Result<(), Failure> {
             ". To use the key for new work, also forget the kept redrive"
         }
         Some((_, run)) if run.expiration.is_some_and(|end| end < plan.now.seconds) => {
-            ". The kept `run` has expired, so its work is repeated, too"
+            ". The kept `run` call has expired, so its work is repeated, too"
         }
-        Some(_) => ". Until its record expires, the kept `run` answers with its old results",
+        Some(_) => ". Until its record expires, the kept `run` call answers with its old results",
     };
     let state = State::from_record(record, plan.now);
     print_line(&Topic::Forget.after(&format!("{id}: {state}{}{run_remark}", loss(record))))?;
@@ -73,7 +74,8 @@ pub(super) fn writes_to_undo(plan: &Plan<'_>) {
     let mut text = UNDO_FIRST.to_owned();
     let kept = Vec::from_iter(plan.kept_writes().map(RecordId::as_str)).join(", ");
     if !kept.is_empty() {
-        text += &format!(". Do not undo those of a kept `run`, which are not repeated: {kept}");
+        text +=
+            &format!(". Do not undo those of a kept `run` call, which are not repeated: {kept}");
     }
     tell(&Topic::ForgetRun.after(&format!("{text}. {OTHER_KEY}")));
 }

@@ -577,7 +577,10 @@ fn a_function_on_managed_instances_is_checked_as_it_was_published() {
         (200, answer.to_string())
     });
     let told = endpoint.run(&["doctor", "--function", "pay", "--table", "records"]);
-    told.expect(1, &["LI036", "a mapping invokes pay:$LATEST.PUBLISHED"]);
+    told.expect(
+        1,
+        &["LI036", "source mapping invokes pay:$LATEST.PUBLISHED"],
+    );
 }
 
 /// `refund` runs on Managed Instances. Its variable was corrected, but no version was published since.

@@ -442,9 +442,9 @@ async fn forget_excepts_the_writes_of_a_run_only_if_they_are_not_repeated() {
         scene.go_to_days_ago(days_ago);
         assert_eq!(scene.deliver(&body("o-1")).await.outcome, Completed);
         let told = scene.run(&format!("forget {ids} --dry-run"));
-        told.expect(0, &["first undo its writes", "with another key, stop"]);
+        told.expect(0, &["first undo its writes", "with a different key, stop"]);
         let exception =
-            "Do not undo those of a kept `run`, which are not repeated: orders#%run#o-1";
+            "Do not undo those of a kept `run` call, which are not repeated: orders#%run#o-1";
         assert_eq!(told.errors.contains(exception), is_excepted, "{told:?}");
     }
 }

@@ -162,14 +162,14 @@ function aftermath(column, facts) {
       case "deliver": {
         const time = fact.minutes ? `${fact.minutes} minutes later` : "at the same time";
         const start = fact.who === 2 && fact.minutes ? "No ack, so it" : "It";
-        return pause(`${start} comes again ${time}`) + row("message", fact.who);
+        return pause(`${start} is redelivered ${time}`) + row("message", fact.who);
       }
       case "request":
         return noReply + row(fact.role, fact.who);
       case "respond":
         return noReply + row(fact.done ? "ack" : "nack", fact.who);
       default:
-        return pause("The first delivery goes on");
+        return pause("The first delivery continues");
     }
   });
   return `<ol aria-label="After the fault">${rows.join("")}</ol>`;

@@ -60,7 +60,7 @@ impl Printer for Human {
         if self.shows_messages {
             return messages::row(["MESSAGE", "PAYMENT", "CENTS", "OUTCOME", "WHY"]);
         }
-        self.row("EVENT", "COMES BACK", "OUTCOMES")
+        self.row("EVENT", "RETRIED", "OUTCOMES")
     }
 
     fn event(&mut self, ended: &Ended) -> io::Result<()> {

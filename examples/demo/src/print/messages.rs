@@ -80,9 +80,9 @@ fn why(message: &MessageEnded) -> String {
 
 fn comes_back(unfinished: usize, messages: usize) -> String {
     match unfinished {
-        0 => "nothing comes back".to_owned(),
-        1 => format!("1 of {messages} comes back"),
-        n => format!("{n} of {messages} come back"),
+        0 => "nothing is retried".to_owned(),
+        1 => format!("1 of {messages} is retried"),
+        n => format!("{n} of {messages} are retried"),
     }
 }
 

@@ -67,7 +67,7 @@ fn a_database_that_cannot_be_kept_is_refused_and_left_as_it_is() {
 #[test]
 fn an_unusable_endpoint_is_refused() {
     for (endpoint, why) in [
-        ("localhost:8000", "has to be a URL"),
+        ("localhost:8000", "must be a URL"),
         // Nothing listens there.
         ("http://127.0.0.1:1", "can't create the table"),
     ] {

@@ -189,7 +189,7 @@ fn a_named_event_has_a_line_per_message() {
     }
     for part in [
         "simulated error",
-        "1 of 3 comes back",
+        "1 of 3 is retried",
         "batchItemFailures",
         "account 1042",
         "each payment took effect once",

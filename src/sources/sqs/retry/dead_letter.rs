@@ -48,9 +48,9 @@ const NO_ROOM: &str = "a message with ten attributes has no room for its origina
      docs/errors.md#if-a-permanent-failure-comes-back";
 
 const LOSES_KEY: &str = "the key uses a message attribute that the crate would add or replace in \
-     the dead letter, so SQS sends the message to the dead-letter queue at `maxReceiveCount` \
-     instead. Select the key's attributes by name, and avoid the names that the crate adds. More: \
-     docs/errors.md#if-a-permanent-failure-comes-back";
+     the dead-lettered message, so SQS sends the message to the dead-letter queue at \
+     `maxReceiveCount` instead. Select the key's attributes by name, and avoid the names that the \
+     crate adds. More: docs/errors.md#if-a-permanent-failure-comes-back";
 
 /// How a move to the dead-letter queue could change the keys of a service's messages.
 #[derive(Clone, Copy)]
@@ -174,7 +174,7 @@ fn log(taken: &[usize], reasons: &[String]) {
         let messages = taken.len();
         tracing::info!(
             messages,
-            "{messages} messages that can never succeed were sent to the dead-letter queue"
+            "{messages} poison messages were sent to the dead-letter queue"
         );
     }
     if let Some(reason) = reasons.first() {
@@ -182,7 +182,8 @@ fn log(taken: &[usize], reasons: &[String]) {
         tracing::warn!(
             messages,
             reason,
-            "{messages} messages that can never succeed could not be sent to the dead-letter queue; they come back"
+            "{messages} poison messages could not be sent to the dead-letter queue; they will be \
+             redelivered"
         );
     }
 }

@@ -33,8 +33,8 @@ pub(super) async fn change(clients: &Clients, budget: &RetryBudget<'_>, delays: 
         tracing::warn!(
             messages,
             reason,
-            "SQS did not take the retry delay of {messages} messages, so they come back after the \
-             queue's visibility timeout"
+            "SQS did not take the retry delay of {messages} messages, so they will be redelivered \
+             after the queue's visibility timeout"
         );
     }
 }

@@ -200,8 +200,8 @@ impl<B: Send + 'static> Worker<B> {
     /// Checks the settings and the queue, and spawns the worker's tasks.
     async fn start(self, stop: &Stop) -> Result<JoinSet<Result<(), Error>>, Error> {
         if self.timeout.is_zero() || self.timeout > MAX_TIMEOUT {
-            let text = "the worker's `timeout` has to be above zero and at most 11 hours, because SQS \
-                        can't hide a message for much longer";
+            let text = "the worker's `timeout` must be above zero and at most 11 hours, because \
+                        SQS can't hide a message for much longer";
             return Err(Error::new(ErrorKind::Configuration, text));
         }
         self.service.check_settings()?;

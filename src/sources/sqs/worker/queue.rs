@@ -187,7 +187,8 @@ impl Queue {
             tracing::warn!(
                 messages,
                 reason,
-                "{messages} messages are done but could not be deleted, so they come back as duplicates"
+                "{messages} messages are done but could not be deleted, so they will be \
+                 redelivered as duplicates"
             );
         }
         Ok(())
@@ -207,7 +208,8 @@ impl Queue {
             tracing::warn!(
                 messages,
                 reason,
-                "{messages} messages could not be hidden for longer, so they were not started and come back"
+                "{messages} messages could not be hidden for longer, so they were not started and \
+                 will be redelivered"
             );
         }
         failures.is_empty()
@@ -224,8 +226,8 @@ impl Queue {
             tracing::warn!(
                 messages,
                 reason,
-                "{messages} messages were not started and could not be made visible, so they come \
-                 back after their visibility timeout"
+                "{messages} messages were not started and could not be made visible, so they will \
+                 be redelivered after their visibility timeout"
             );
         } else if let messages @ 1.. = messages.len() {
             tracing::info!(

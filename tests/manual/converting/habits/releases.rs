@@ -124,7 +124,7 @@ async fn a_correction_after_a_failed_publish_fails_instead_of_being_lost() -> Re
     let corrected = sandbox.deliver(&service, [&correction]).await;
     corrected.assert_all(Outcome::Failed);
     let report = format!("{:?}", corrected.reports());
-    assert!(report.contains("another payload"), "{report}");
+    assert!(report.contains("a different payload"), "{report}");
     assert!(calls(&sandbox).is_empty());
 
     sandbox

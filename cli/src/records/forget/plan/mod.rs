@@ -82,7 +82,8 @@ impl Plan<'_> {
         let (run, _) = runs
             .iter()
             .find(|run| self.is_held(&run.1, now) || is_new_work(run))?;
-        let why = format!("its `run` or its redrive has begun or gone on meanwhile, as {run}");
+        let why =
+            format!("its `run` call or its redrive has begun or continued meanwhile, as {run}");
         Some((why, Topic::ForgetChanged))
     }
 
@@ -153,7 +154,7 @@ fn work(found: &Found, records: &Records, now: Moment) -> Option<String> {
         format!("it has steps: {steps}")
     } else {
         let (id, _) = found.runs.iter().find(|(_, run)| has_work(run))?;
-        format!("its `run` {id} has done or begun work")
+        format!("its `run` call {id} has done or begun work")
     })
 }
 

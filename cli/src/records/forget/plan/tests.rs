@@ -123,7 +123,7 @@ fn unfinished_keeps_each_record_whose_key_has_work() {
         ),
         (
             message_with_run(given_up(), with_a_step()),
-            "its `run` shop#%run#o-1 has done or begun work",
+            "its `run` call shop#%run#o-1 has done or begun work",
         ),
     ] {
         let expected = (why.to_owned(), Topic::ForgetUnfinished);
