@@ -21,7 +21,7 @@ Parameters:
     Type: String
     Default: arm64 # cheaper for the same work
     AllowedValues: [arm64, x86_64]
-    Description: The processor that the function is built for; pass the same to `sam build`.
+    Description: The CPU architecture that the function is built for; pass the same to `sam build`.
   FunctionTimeout:
     Type: String # used as a key in Mappings, where LocalStack can't look up a Number
     Default: "30" # the crate's default without a deadline, and ample for a batch of 10
@@ -57,7 +57,7 @@ Parameters:
     Type: String
     Default: "false" # the queue's visibility timeout and maxReceiveCount are enough for most functions
     AllowedValues: ["true", "false"]
-    Description: Whether the function sets when a message comes back, and sends permanent failures to the dead-letter queue.
+    Description: Whether the function sets when a message is retried, and sends permanent failures to the dead-letter queue.
   DeletionProtection:
     Type: String
     Default: "true" # deleting the records lets every in-flight message run again
@@ -65,7 +65,7 @@ Parameters:
     Description: Whether the tables refuse to be deleted. Deploy with false before `sam delete`.
   LogRetentionDays:
     Type: Number
-    Default: 30 # longer than a message's lifetime on the standard queue (28 days; FIFO 42), so the log covers all of it
+    Default: 30 # covers a message's whole life in the standard queue and its dead-letter queue (28 days; FIFO 42)
     AllowedValues: [1, 3, 5, 7, 14, 30, 60, 90, 180, 365] # some of the values that CloudWatch Logs allows
     Description: Days after which log lines are deleted.
   AlarmTopicArn:
