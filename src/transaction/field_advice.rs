@@ -1,7 +1,7 @@
 //! The Rust field that keeps each kind of stored value, in the words of an error.
 //!
 //! A handler may write back what it has read. So an error advises only a field that also writes the
-//! value with its type and digits. `docs/handlers.md#dynamodbs-types-in-rust` has the same advice as a table.
+//! value with its type and digits. `docs/types.md` has the same advice as a table.
 
 use std::fmt;
 

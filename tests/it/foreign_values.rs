@@ -133,7 +133,7 @@ async fn rises(versions: [Value; 2]) -> bool {
     done.is_ok()
 }
 
-/// The rows of "Versions" in docs/effects.md.
+/// The rows of "Versions that are strings" in docs/versions.md.
 #[tokio::test]
 async fn times_rise_as_numbers_and_as_text_only_in_one_zone() {
     let of_sdk = [5_000, 5_250].map(DateTime::from_millis);

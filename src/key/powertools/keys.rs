@@ -63,7 +63,7 @@ impl Key {
     /// # If both functions run at the same time
     ///
     /// Work can be lost or repeated while both functions run, because Powertools completes or
-    /// deletes a record without checking who holds it.
+    /// deletes a record even if this crate holds it.
     ///
     /// That matters if the old function is *late*, which means that it still runs after the new
     /// function has taken its key over. The cause can be a wrong clock, a record that expires while
@@ -82,7 +82,8 @@ impl Key {
     /// - Powertools does not know about steps. If it takes a key over from the Rust function, it
     ///   repeats their calls.
     /// - If the old function has not registered its Lambda context with Powertools, its claims have
-    ///   no time limit. After a crash, the key is then blocked until the record expires.
+    ///   no time limit. The same holds for a durable function with Powertools for TypeScript 2.37
+    ///   or later. After a crash, the key is then blocked until the record expires.
     pub fn powertools_python(prefix: impl Into<String>, selector: Key) -> Result<Self, Error> {
         Self::shared(Prefix::new(Dialect::Python, prefix)?, selector)
     }

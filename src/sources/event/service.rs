@@ -146,11 +146,11 @@ fn decode_event<B: for<'de> Deserialize<'de>>(event: &Event) -> Result<Decoded<'
 /// practice has one entry. If it has several, each entry has its own key, and the response is a list
 /// of their results.
 ///
-/// # If a key comes with another payload
+/// # If a key is reused with a different payload
 ///
 /// If you take the key from the body, the crate compares an event with the first event that had its
 /// key. If they differ, nothing is written, and the event fails with `payload_mismatch`. AWS's ids
-/// and timestamps are never compared. `docs/events.md#if-a-key-comes-again-with-another-payload`
+/// and timestamps are never compared. `docs/events.md#if-a-key-is-reused-with-a-different-payload`
 /// explains what is compared for each source, and what a pipe does with such a record. To compare
 /// less, call [`fingerprint_except`](Self::fingerprint_except).
 pub struct EventService<B> {
@@ -202,7 +202,7 @@ impl<B> EventService<B> {
         self
     }
 
-    /// Excludes a field when the crate [compares](Self#if-a-key-comes-with-another-payload) two
+    /// Excludes a field when the crate [compares](Self#if-a-key-is-reused-with-a-different-payload) two
     /// events with the same key. Call it once for each field that may differ between the copies of
     /// an event, such as a timestamp. An event may lack the field.
     ///

@@ -69,7 +69,7 @@ const AGGREGATES: &str = "the stream has aggregates of the Kinesis Producer Libr
 const HOLDS_TABLE_CHANGES: &str = "the stream holds the changes of a DynamoDB table, so nothing was run: \
     DynamoDB can write a change twice, and with the default key, it would take effect twice. Name each \
     change with `key_by`, and add `park_permanent` in the same deployment. If the function is already \
-    deployed, first follow the row for a Kinesis function with the default key in CHANGELOG.md#upgrading. \
+    deployed, first follow docs/upgrading.md#give-a-kinesis-function-a-key. \
     More: docs/streams.md#if-dynamodb-sends-its-changes-to-kinesis";
 
 impl Idempotency {

@@ -120,7 +120,7 @@ impl<B, S> StreamService<B, S> {
     /// The id must identify one event, not an item that changes. If a completed key is reused, the
     /// crate compares the fields that your handler's type reads. A record that differs is
     /// [parked](Self::park_permanent), or else saved and skipped with an `ERROR`: see
-    /// `docs/streams.md#if-a-key-comes-again-with-another-payload`.
+    /// `docs/streams.md#if-a-key-is-reused-with-a-different-payload`.
     ///
     /// ```
     /// # use lambda_idempotency::stream::StreamService;

@@ -28,7 +28,7 @@ async fn main() -> Result<(), lambda_runtime::Error> {
 
 /// Sets up the function. Two messages with the same `payment_id` are the same payment.
 fn service(builder: IdempotencyBuilder) -> Result<SqsService<Payment>, Error> {
-    // Keep the consumer's name once you have deployed: under another name, every message is new.
+    // Keep the consumer's name once you have deployed: a rename makes every message look new.
     let idempotency = builder.consumer("payments").build()?;
     Ok(idempotency.sqs(pay).key(Key::body("/payment_id")?))
 }

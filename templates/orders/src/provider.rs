@@ -88,12 +88,12 @@ impl Charge {
     /// Returns the final result for an order of this amount, or an error if the charge has none.
     pub fn into_payment(self, amount: u64) -> Answer<Payment> {
         if self.amount != amount {
-            return Err(format!("the order's charge has another amount. {RUNBOOK}").into());
+            return Err(format!("the order's charge has a different amount. {RUNBOOK}").into());
         }
         match self.status {
             Status::Succeeded { charge_id } => Ok(Payment::Paid { charge_id, amount }),
             Status::Declined => Ok(Payment::Declined),
-            Status::Pending => Err("the charge is pending, so the order has to come back".into()),
+            Status::Pending => Err("the charge is pending, so the order must be retried".into()),
             Status::Refunded => Err(format!("the charge is refunded. {RUNBOOK}").into()),
         }
     }

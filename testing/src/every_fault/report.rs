@@ -104,7 +104,7 @@ impl Cases {
     /// test has accepted all of them, because any other gap fails it.
     ///
     /// The limits that apply to every test are not listed here: see
-    /// `docs/testing.md#what-the-kit-does-not-test`.
+    /// `docs/testing.md#what-the-test-kit-does-not-test`.
     pub fn gaps(&self) -> Vec<&'static str> {
         gaps::with_bits(self.gaps).map(Gap::text).collect()
     }

@@ -321,7 +321,7 @@ async fn the_changes_of_a_table_need_key_by_and_parking_finds_their_old_keys() {
     for part in [
         "`key_by`",
         "`park_permanent`",
-        "CHANGELOG.md#upgrading",
+        "docs/upgrading.md#give-a-kinesis-function-a-key",
         "#if-dynamodb-sends",
     ] {
         assert!(error.to_string().contains(part), "{error}");

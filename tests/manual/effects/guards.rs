@@ -1,5 +1,5 @@
 //! The key of a guarded message, and several guards in one message, as in "Ignore outdated messages"
-//! of `docs/effects.md`.
+//! of `docs/effects.md`, and in `docs/versions.md`.
 
 use lambda_idempotency::{Claim, HandlerError, Idempotency, Key, Message, Outcome, Transaction};
 use lambda_idempotency_testing::{Request, Sandbox, SqsMessage, TestError, sqs};

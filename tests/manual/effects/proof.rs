@@ -1,4 +1,4 @@
-//! The tables and warnings about version guards in `docs/effects.md`, and the errors for
+//! The tables and warnings about version guards in `docs/versions.md`, and the errors for
 //! them.
 
 use lambda_idempotency::{HandlerError, Message, Reason, Transaction, Update};

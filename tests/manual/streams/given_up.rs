@@ -1,4 +1,4 @@
-//! The fields of Kafka in "If Lambda gives up a batch" of `docs/streams.md`.
+//! The fields of Kafka in "If Lambda discards a batch" of `docs/streams.md`.
 
 use std::time::Duration;
 

@@ -75,7 +75,7 @@ macro_rules! rules {
 
 /// Every rule, by its code.
 pub const RULES: &[Rule] = rules! {
-    LI001 Fail "list of failures" in "event" Queue(mapping::failure_list);
+    LI001 Fail "partial batch response" in "event" Queue(mapping::failure_list);
     LI002 Fail "visibility timeout" in "queue" Queue(queue::visibility);
     LI003 Fail "values that AWS accepts" in "event" Mapping(limits::accepted_values);
     LI004 Warn "time for a batch" in "event" Queue(mapping::time_for_a_batch);
@@ -85,7 +85,7 @@ pub const RULES: &[Rule] = rules! {
     LI008 Fail "dead-letter queue" in "queue" Queue(dead_letters::present);
     LI009 Warn "number of receives" in "queue" Queue(dead_letters::receives);
     LI010 Warn "receives of a FIFO batch" in "event" Queue(dead_letters::fifo_batch_receives);
-    LI011 Fail "retention of dead letters" in "dead-letter queue" Queue(dead_letters::retention);
+    LI011 Fail "DLQ retention" in "dead-letter queue" Queue(dead_letters::retention);
     LI012 Fail "type of the dead-letter queue" in "dead-letter queue" Queue(dead_letters::same_type);
     LI013 Fail "retention of records" in "function" Mapping(records::retention);
     LI014 Fail "key of the table" in "table" Table(records::key);
@@ -108,7 +108,7 @@ pub const RULES: &[Rule] = rules! {
     LI031 Warn "order of a Kafka topic" in "event" Kafka(stream::shared);
     LI032 Warn "retries after a crash" in "event" StreamOrKafka(stream::outlasts_a_crash);
     LI033 Fail "source of the stream" in "function" Stream(stream::feedback_loop);
-    LI034 Warn "alarm on dead letters" in "resources" Queue(alarm::dead_letters);
+    LI034 Warn "DLQ alarm" in "resources" Queue(alarm::dead_letters);
     LI035 Fail "readers of a shared queue" in "function" Queue(mapping::shared_queue);
     LI036 Fail "protection turned on" in "function" Function(function::protection);
     LI037 Fail "missing resources" in "account" Deployment(absent::resources);

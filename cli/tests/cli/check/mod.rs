@@ -26,7 +26,7 @@ fn a_good_template_says_what_was_checked() {
     let told = run(&["check", "template.yaml"]);
     assert_eq!(told.code, 0, "{}", told.output);
     for part in [
-        "pass  PaymentsFunction from Queue: list of failures, visibility timeout",
+        "pass  PaymentsFunction from Queue: partial batch response, visibility timeout",
         "not looked at  settings in your code; permissions for your handler's own writes",
         "0 failed, 0 warned, 0 not checked",
     ] {

@@ -118,7 +118,7 @@ async fn a_mismatch_that_sqs_retries_has_moved_belongs_to_the_function() {
             json!({ "DataType": value["dataType"], "StringValue": value["stringValue"] });
         desk.queues.lock().unwrap().dead[0]["MessageAttributes"][name] = attribute;
     }
-    let line = format!("envelope=sns\n{}", block("### Redrive with the command\n"));
+    let line = format!("envelope=sns\n{}", block("### Redrive with the CLI\n"));
     desk.run(&line)
         .expect(1, &["held  m-mismatch  body-differs"]);
 

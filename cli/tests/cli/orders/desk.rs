@@ -65,13 +65,13 @@ impl Desk {
     pub(super) fn dry_run(&self, options: &str) -> Told {
         self.run(&format!(
             "{} {options}",
-            block("### Redrive with the command\n")
+            block("### Redrive with the CLI\n")
         ))
     }
 
     /// Redrives as the runbook says. Returns what the command has said, and the bodies that it has moved.
     pub(super) fn redrive(&self, options: &str) -> (Told, Vec<String>) {
-        let line = block("### Redrive with the command\n").replace("--dry-run", options);
+        let line = block("### Redrive with the CLI\n").replace("--dry-run", options);
         let told = self.run(&line);
         (
             told,

@@ -61,7 +61,7 @@ const RESERVE: Duration = Duration::from_secs(1);
 /// A failed message is redelivered after the delay of
 /// [`HandlerError::retry_after`](crate::HandlerError::retry_after), after the
 /// [`backoff`](Self::backoff), or by default after the visibility timeout.
-/// `docs/errors.md#when-each-failure-comes-back` lists all cases, including which failures are
+/// `docs/errors.md#when-each-failure-is-retried` lists all cases, including which failures are
 /// moved to the DLQ like a [`HandlerError::permanent`](crate::HandlerError::permanent).
 ///
 /// The function's role needs the permissions in `docs/permissions.md#sqsretries`.
@@ -77,7 +77,7 @@ const RESERVE: Duration = Duration::from_secs(1);
 /// - If the function crashes while it moves a message, the DLQ can contain that message twice.
 /// - Moving a message adds up to four message attributes, which your key must not depend on. A
 ///   message without room for them may be redelivered instead. See
-///   `docs/errors.md#the-attributes-of-a-dead-letter`.
+///   `docs/errors.md#the-attributes-of-a-dlq-message`.
 #[derive(Clone)]
 pub struct SqsRetries {
     clients: Clients,
