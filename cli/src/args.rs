@@ -55,7 +55,7 @@ pub(crate) enum Command {
     /// Lists the records of an idempotency table
     #[command(after_help = short(STATES), after_long_help = long(STATES))]
     List(List),
-    /// Deletes records, so that their messages run again if they are redelivered
+    /// Deletes records, so that their messages run again if redelivered, redriven or resent
     #[command(after_help = short(FORGET), after_long_help = long(FORGET))]
     Forget(Forget),
     /// Stores a provider's response as a step's result, or lets the step call again
@@ -263,7 +263,7 @@ pub(crate) struct Redrive {
     #[arg(hide_short_help = true, help_heading = RECOGNIZED, verbatim_doc_comment)]
     pub(crate) repeat_steps: bool,
     /// Also moves messages whose record has expired, or is unfinished and expires within an
-    /// hour. Their work can be repeated. Read `explain expired` first.
+    /// hour. Their work may be done a second time. Read `explain expired` first.
     #[arg(long)]
     #[arg(hide_short_help = true, help_heading = RECOGNIZED, verbatim_doc_comment)]
     pub(crate) repeat_expired: bool,
@@ -366,7 +366,7 @@ pub(crate) struct List {
     #[arg(long, value_enum)]
     #[arg(hide_possible_values = true)]
     pub(crate) status: Option<StatusOption>,
-    /// Lists only records older than this, such as 15m or 3d
+    /// Lists only records written longer ago than this, such as 15m or 3d
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub(crate) older_than: Option<Duration>,
     /// Lists only records that were written within this time

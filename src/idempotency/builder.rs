@@ -109,7 +109,8 @@ impl IdempotencyBuilder {
     /// a name for each kind.
     ///
     /// Choose it once and keep it, even if you rename or rewrite the function. Under a new name the
-    /// crate finds none of the old records, so a redelivered message takes effect again.
+    /// crate finds none of the old records, so a completed message that arrives again takes effect
+    /// a second time.
     ///
     /// ```
     /// # fn set(builder: lambda_idempotency::IdempotencyBuilder) {
@@ -425,8 +426,8 @@ impl IdempotencyBuilder {
             return wrong(format!(
                 "a retention of {} s is shorter than the minimum of {} s (16 minutes, or \
                  `min_lease` if that is longer). A duplicate takes effect again once its record \
-                 has expired, so choose a retention that is longer than a message can take to be \
-                 redelivered",
+                 has expired, so choose a retention that is longer than a message can take to \
+                 arrive again",
                 retention.as_secs(),
                 shortest.as_secs()
             ));
@@ -464,7 +465,7 @@ impl IdempotencyBuilder {
         }
         if retention < ONE_REDELIVERY {
             tracing::warn!(
-                "a retention of {} s is short: a message that is redelivered later than that takes \
+                "a retention of {} s is short: a message that arrives again later than that takes \
                  effect again. Unless you want that, choose a retention that is longer than your \
                  source keeps a message",
                 retention.as_secs()

@@ -44,7 +44,7 @@ const NONE: [&str; 7] = [
 
 /// The advice at the end of an error about a key.
 pub(crate) const FIX: &str =
-    "fix the producer, or choose a different key once no earlier message can be redelivered";
+    "fix the producer, or choose a different key once no earlier message can arrive again";
 
 /// Returns the text of a key or of a key's part, or an error if the text is missing or blank.
 /// `place` says in the error where the key was looked for.

@@ -72,7 +72,7 @@ impl Settings {
     #[must_use]
     pub fn unheard_reader(function: &str) -> Unread {
         Unread(format!(
-            "{function} reads the same queue without ReportBatchItemFailures: if it returns a list of failures, Lambda deletes them. Set it on that mapping, too"
+            "{function} reads the same queue without ReportBatchItemFailures: if it returns a partial batch response, Lambda deletes the failed messages. Set it on that mapping, too"
         ))
     }
 

@@ -113,7 +113,7 @@ impl<'a> Queue<'a> {
         } = Attributes::read(client, &url, queue).await?;
         if counts_receives {
             tell(&format!(
-                "warning: {queue} has a dead-letter queue of its own. Each time the command reads a message, even in a dry run, that counts toward `maxReceiveCount`"
+                "warning: {queue} has a dead-letter queue of its own. Each time the CLI reads a message, even in a dry run, that counts toward `maxReceiveCount`"
             ));
         }
         interrupt::listen();

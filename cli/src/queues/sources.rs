@@ -174,7 +174,7 @@ impl Source {
         }
         let guess = self.queue.as_ref()?;
         Some(format!(
-            "the dead letters come from other queues than {}, too: name the function's with --from",
+            "the dead-lettered messages come from other queues than {}, too: name the function's with --from",
             Address::parse(guess).name
         ))
     }

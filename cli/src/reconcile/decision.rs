@@ -149,14 +149,14 @@ impl Evidence<'_> {
             .ok_or("it is paid, but without --queue its amount can't be compared")?;
         let amounts = amounts
             .get(entry.id.as_str())
-            .ok_or("it is paid, but has no dead letter whose amount could be compared")?;
+            .ok_or("it is paid, but has no dead-lettered message whose amount could be compared")?;
         match amounts.iter().find(|amount| **amount != Some(charged)) {
             None => Ok(Action::Store(result)),
             Some(Some(_)) => {
-                Err("it is paid, but a dead letter has a different amount than its row. If the order was corrected, follow docs/operating.md#a-body-was-corrected-after-a-call".to_owned())
+                Err("it is paid, but a dead-lettered message has a different amount than its row. If the order was corrected, follow docs/operating.md#a-body-was-corrected-after-a-call".to_owned())
             }
             Some(None) => {
-                Err("it is paid, but a dead letter has no JSON integer at --amount".to_owned())
+                Err("it is paid, but a dead-lettered message has no JSON integer at --amount".to_owned())
             }
         }
     }

@@ -144,6 +144,6 @@ fn why_unlisted(
         None => no_record(key, records),
     };
     format!(
-        "{found}. Only a listed step can be resolved, because the command could not tell any other name from a typo"
+        "{found}. Only a listed step can be resolved, because the CLI could not tell any other name from a typo"
     )
 }

@@ -202,9 +202,9 @@ impl<B> EventService<B> {
         self
     }
 
-    /// Excludes a field when the crate [compares](Self#if-a-key-is-reused-with-a-different-payload) two
-    /// events with the same key. Call it once for each field that may differ between the copies of
-    /// an event, such as a timestamp. An event may lack the field.
+    /// Excludes a field when the crate [compares](Self#if-a-key-is-reused-with-a-different-payload)
+    /// two events with the same key. Call it once for each field that may differ between the copies
+    /// of an event, such as a timestamp. An event may lack the field.
     ///
     /// ```
     /// # use lambda_idempotency::{Error, EventService};

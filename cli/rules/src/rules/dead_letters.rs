@@ -11,7 +11,7 @@ use crate::model::{Queue, Read, Redrive, all};
 const MIN_RECEIVES: u64 = 5;
 /// The minimum time, in seconds, that a person needs to react to a dead letter.
 const TIME_TO_REACT: u64 = 60 * 60;
-/// The sentence that is appended to a problem if its fix lets messages be redelivered for longer.
+/// The sentence that is appended to a problem if its fix lets messages arrive again for longer.
 const LONGER_REDELIVERY: &str =
     ". Check again after the fix: records may need a longer retention (LI013)";
 

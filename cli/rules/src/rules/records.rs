@@ -94,7 +94,7 @@ pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
     let value = needed.div_ceil(unit);
     Problem::new(
         format!(
-            "the retention of records is {}, and messages can be redelivered for {}: the last ones \
+            "the retention of records is {}, and messages can arrive again for {}: the last ones \
              run again",
             period(kept),
             period(needed)

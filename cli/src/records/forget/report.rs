@@ -9,8 +9,8 @@ use crate::output::{print_line, tell};
 use crate::record_id::RecordId;
 use crate::records::{State, UNLISTED, calls, may_be_parked, steps};
 
-const UNDO_FIRST: &str = "without its record, a message runs again when it is redelivered: first \
-    undo its writes, or they are applied a second time";
+const UNDO_FIRST: &str = "without its record, a message runs again if it is redelivered, redriven \
+    or resent: first undo its writes, or they are applied a second time";
 const OTHER_KEY: &str = "If the handler has a `run` call with a different key, stop";
 const ITEM_FIRST: &str = "  if the parking table has its item, run or delete that item first, or the work can take effect twice";
 

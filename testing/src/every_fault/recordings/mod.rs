@@ -92,7 +92,7 @@ impl Recordings {
     /// If, compared with the recorded code, the current code:
     ///
     /// - does not reach a recorded idempotency record
-    /// - fails, parks, skips or rejects an additional input
+    /// - fails, parks, skips or rejects an input that the recorded code did not
     /// - repeats a call whose outcome is unknown with a different key, or with different numbers in
     ///   its answer
     /// - writes again for finished inputs, if one of the two versions keeps no records
