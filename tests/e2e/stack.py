@@ -249,6 +249,13 @@ class Stack:
         for output in ("FunctionName", "FifoFunctionName"):
             self.allow_batches(self.role(output))
         done.append("permissions of requests with several entries: where they have names of their own")
+
+        # Lambda sets these variables from the function's LoggingConfig, and ministack does not.
+        log_settings = {"AWS_LAMBDA_LOG_FORMAT": "JSON", "AWS_LAMBDA_LOG_LEVEL": "INFO"}
+        for output in ("FunctionName", "FifoFunctionName"):
+            function = self.outputs[output]
+            self.set_environment(self.environment(function) | log_settings, function)
+        done.append("log format of the functions: the endpoint ignored the template's")
         return done
 
     def allow_batches(self, role: str) -> None:

@@ -35,10 +35,6 @@ def environment(endpoint: str, port: int) -> dict[str, str]:
         "AWS_ENDPOINT_URL": endpoint,
         # Roles are enforced: the function can do no more than the template allows it.
         "AUTH": "true",
-        # Lambda sets these by the function's LoggingConfig. The emulator does not, but passes
-        # its own environment on.
-        "AWS_LAMBDA_LOG_FORMAT": "JSON",
-        "AWS_LAMBDA_LOG_LEVEL": "INFO",
     }
     # This machine's proxy is not for a function that calls 127.0.0.1.
     for name in ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"):

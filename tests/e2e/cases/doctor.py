@@ -56,9 +56,7 @@ class Patient:
 
     def finish_deployment(self):
         """Does by hand what an emulator ignored, or kept as the template's text."""
-        self.table_setting(DeletionProtectionEnabled=True)
-        self.time_to_live("expiration")
-        self.recovery(True)
+        self.replace_table(ttl_attribute="expiration")
         self.mapping(ScalingConfig={"MaximumConcurrency": 4})
 
     def codes(self) -> list[str]:
@@ -74,18 +72,23 @@ class Patient:
     def attribute(self, url: str, **attributes):
         self.stack.sqs.set_queue_attributes(QueueUrl=url, Attributes=attributes)
 
-    def time_to_live(self, attribute: str | None):
-        now = self.stack.dynamodb.describe_time_to_live(TableName=self.table)
-        now = now["TimeToLiveDescription"].get("AttributeName")
-        if now and now != attribute:
-            self.stack.dynamodb.update_time_to_live(
+    def replace_table(self, ttl_attribute: str | None):
+        """Creates the table again, because DynamoDB allows only one change of the TTL per hour."""
+        dynamodb = self.stack.dynamodb
+        self.table_setting(DeletionProtectionEnabled=False)
+        dynamodb.delete_table(TableName=self.table)
+        dynamodb.create_table(
+            TableName=self.table,
+            BillingMode="PAY_PER_REQUEST",
+            AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
+            KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
+        )
+        self.table_setting(DeletionProtectionEnabled=True)
+        self.recovery(True)
+        if ttl_attribute:
+            dynamodb.update_time_to_live(
                 TableName=self.table,
-                TimeToLiveSpecification={"Enabled": False, "AttributeName": now},
-            )
-        if attribute and now != attribute:
-            self.stack.dynamodb.update_time_to_live(
-                TableName=self.table,
-                TimeToLiveSpecification={"Enabled": True, "AttributeName": attribute},
+                TimeToLiveSpecification={"Enabled": True, "AttributeName": ttl_attribute},
             )
 
     def recovery(self, is_on: bool):
@@ -186,13 +189,13 @@ class Patient:
             ),
             (
                 "LI015",
-                lambda: self.time_to_live(None),
-                lambda: self.time_to_live("expiration"),
+                lambda: self.replace_table(ttl_attribute=None),
+                lambda: self.replace_table(ttl_attribute="expiration"),
             ),
             (
                 "LI015",
-                lambda: self.time_to_live("expires_at"),
-                lambda: self.time_to_live("expiration"),
+                lambda: self.replace_table(ttl_attribute="expires_at"),
+                lambda: self.replace_table(ttl_attribute="expiration"),
             ),
             ("LI016", lambda: self.recovery(False), lambda: self.recovery(True)),
             (
