@@ -1,6 +1,5 @@
-# Deploys the function from README.md or docs/converting.md behind a queue. Set `Binary` to the name of your binary.
-# It has only the settings that keep messages from being lost or applied twice. template.yaml has more alarms, a dashboard,
-# a FIFO queue, and the reason for each number.
+# Deploys the function of README.md or docs/converting.md behind a queue, with only the settings that keep messages from being
+# lost or applied twice. template.yaml has more alarms, a dashboard, a FIFO queue, and the reason for each number.
 AWSTemplateFormatVersion: "2010-09-09"
 Transform: AWS::Serverless-2016-10-31
 Resources:
@@ -47,10 +46,8 @@ Resources:
       Timeout: 30
       MemorySize: 256
       LoggingConfig: { LogGroup: !Ref Logs, LogFormat: JSON }
-      Environment:
-        Variables:
-          IDEMPOTENCY_TABLE: !Ref Records
-          QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES: !GetAtt Queue.Arn # other queues are rejected
+      Environment: # the function rejects a batch from any other queue
+        Variables: { IDEMPOTENCY_TABLE: !Ref Records, QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES: !GetAtt Queue.Arn }
       Policies:
         - Version: "2012-10-17"
           Statement:
@@ -80,8 +77,7 @@ Resources:
       BillingMode: PAY_PER_REQUEST
       AttributeDefinitions: [{ AttributeName: payment_id, AttributeType: S }]
       KeySchema: [{ AttributeName: payment_id, KeyType: HASH }]
-  Accounts: # the partition key of a SimpleTable is the string `id`
-    { Type: AWS::Serverless::SimpleTable, Properties: { TableName: accounts } }
+  Accounts: { Type: AWS::Serverless::SimpleTable, Properties: { TableName: accounts } } # its partition key is the string `id`
   Logs: { Type: AWS::Logs::LogGroup, Properties: { RetentionInDays: 30 } }
   Failures: # Lambda's Errors metric does not count failed messages, so put an alarm on this metric
     Type: AWS::Logs::MetricFilter
