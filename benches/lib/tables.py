@@ -131,7 +131,7 @@ def streams(figures: dict) -> str:
 def contention(figures: dict) -> str:
     columns = {
         "stored": "changes stored",
-        "come_back": "come back",
+        "come_back": "failed",
         "handler_runs": "handler runs",
         "requests": "requests",
         "canceled": "canceled",
