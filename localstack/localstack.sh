@@ -69,7 +69,7 @@ up() {
     fi
     if ! compose up --detach --wait --wait-timeout 180; then
         compose logs --tail 30 localstack >&2 || true
-        if compose logs localstack 2>/dev/null | grep -qi 'auth.token\|license'; then
+        if grep -qi 'auth.token\|license' < <(compose logs localstack 2>/dev/null); then
             echo "hint: this release needs LOCALSTACK_AUTH_TOKEN" >&2
         fi
         compose down --volumes >/dev/null 2>&1 || true

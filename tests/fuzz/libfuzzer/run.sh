@@ -20,7 +20,7 @@ esac
 [ $# -le 2 ] || fail_usage "unexpected argument $3"
 
 version=0.13.2
-if ! target/tools/bin/cargo-fuzz --version 2>/dev/null | grep -q "$version"; then
+if ! grep -q "$version" < <(target/tools/bin/cargo-fuzz --version 2>/dev/null); then
     cargo install cargo-fuzz --version "$version" --locked --debug --root target/tools --quiet
 fi
 export PATH="$PWD/target/tools/bin:$PATH"
