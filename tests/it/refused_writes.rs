@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use aws_sdk_dynamodb::types::{
-    AttributeDefinition, CreateGlobalSecondaryIndexAction, GlobalSecondaryIndexUpdate,
+    AttributeDefinition, CreateGlobalSecondaryIndexAction, GlobalSecondaryIndexUpdate, IndexStatus,
     KeySchemaElement, KeyType, Projection, ProjectionType, ScalarAttributeType,
 };
 use lambda_idempotency::{DynamoDbStore, Idempotency, Transaction, Update};
@@ -81,6 +81,15 @@ async fn index_payments_by_coupon(lab: &Lab) {
         .send()
         .await
         .unwrap();
+    // A store may ignore an index that it is still creating, and can't delete its table.
+    loop {
+        let request = lab.direct.describe_table().table_name(&lab.tables.payments);
+        let table = request.send().await.unwrap().table.unwrap();
+        if table.global_secondary_indexes()[0].index_status() != Some(&IndexStatus::Creating) {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 }
 
 #[tokio::test]
