@@ -56,7 +56,7 @@ class Patient:
 
     def finish_deployment(self):
         """Does by hand what an emulator ignored, or kept as the template's text."""
-        self.replace_table(ttl_attribute="expiration")
+        self.finish_table(ttl_attribute="expiration")
         self.mapping(ScalingConfig={"MaximumConcurrency": 4})
 
     def codes(self) -> list[str]:
@@ -83,10 +83,14 @@ class Patient:
             AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
             KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
         )
+        self.finish_table(ttl_attribute)
+
+    def finish_table(self, ttl_attribute: str | None):
         self.table_setting(DeletionProtectionEnabled=True)
         self.recovery(True)
-        if ttl_attribute:
-            dynamodb.update_time_to_live(
+        ttl = self.stack.dynamodb.describe_time_to_live(TableName=self.table)["TimeToLiveDescription"]
+        if ttl_attribute and not ttl.get("AttributeName"):
+            self.stack.dynamodb.update_time_to_live(
                 TableName=self.table,
                 TimeToLiveSpecification={"Enabled": True, "AttributeName": ttl_attribute},
             )
