@@ -339,7 +339,7 @@ fn as_if_on_lambda(test: &str) -> Output {
         .args(["--include-ignored", "--nocapture"])
         .env(ON_LAMBDA, "unused")
         // A process that exits deletes no table, so it uses the embedded DynamoDB.
-        .env_remove("AWS_ENDPOINT_URL_DYNAMODB")
+        .env_remove("LAMBDA_IDEMPOTENCY_TEST_ENDPOINT")
         .output()
         .unwrap()
 }
