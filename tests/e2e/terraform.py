@@ -67,9 +67,9 @@ def main() -> int:
         tofu("fmt", "-check", "-diff")
         print("cargo lambda build (a first build takes minutes)", flush=True)
         with one_at_a_time(WORK / "build.lock", "another run builds"):
-            # An optimized build takes three times as long.
+            # An optimized build takes three times as long, and debug information would exceed Lambda's size limit.
             build = ["cargo", "lambda", "build", "--quiet", "--x86-64", "--output-format", "zip"]
-            subprocess.run(build, cwd=project, check=True)
+            subprocess.run(build, cwd=project, env=os.environ | {"CARGO_PROFILE_DEV_DEBUG": "false"}, check=True)
             tofu("validate")
             tofu("apply", "-auto-approve")
 
