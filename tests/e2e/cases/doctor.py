@@ -89,7 +89,16 @@ class Patient:
         self.table_setting(DeletionProtectionEnabled=True)
         self.recovery(True)
         ttl = self.stack.dynamodb.describe_time_to_live(TableName=self.table)["TimeToLiveDescription"]
-        if ttl_attribute and not ttl.get("AttributeName"):
+        current = ttl.get("AttributeName")
+        if current == ttl_attribute:
+            return
+        # LocalStack keeps the TTL of a deleted table for the next one with its name.
+        if current:
+            self.stack.dynamodb.update_time_to_live(
+                TableName=self.table,
+                TimeToLiveSpecification={"Enabled": False, "AttributeName": current},
+            )
+        if ttl_attribute:
             self.stack.dynamodb.update_time_to_live(
                 TableName=self.table,
                 TimeToLiveSpecification={"Enabled": True, "AttributeName": ttl_attribute},
