@@ -185,6 +185,11 @@ class Bank:
         open_records = [r["id"]["S"] for r in self.records() if r["status"]["S"] != "COMPLETED"]
         expect(not open_records, f"records that are not completed: {open_records}")
 
+    def redrive(self) -> None:
+        """Lets SQS move the messages of the dead-letter queue back to their queue."""
+        attributes = self.stack.sqs.get_queue_attributes(QueueUrl=self.dead_letters, AttributeNames=["QueueArn"])
+        self.stack.sqs.start_message_move_task(SourceArn=attributes["Attributes"]["QueueArn"])
+
     def take_dead_letters(self, count: int) -> list[dict]:
         """Receives the dead letters, for a person to look at. They stay until they are deleted."""
         taken = {}

@@ -2,8 +2,6 @@
 
 from bank import expect
 
-from .missing_table import redrive
-
 NAMED = "QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES"
 
 
@@ -25,7 +23,7 @@ def run(bank):
         stack.update_mapping(mapping, FunctionResponseTypes=["ReportBatchItemFailures"])
         stack.set_environment(right)
 
-    redrive(bank, 1 + len(mates))
+    bank.redrive()
     bank.wait_until_booked(*mates)
     bank.wait_until_empty()
     bank.wait_for_dead_letters(1)

@@ -1,8 +1,6 @@
 """While a table is missing nothing is lost and the log names the cause; fixed and redriven, all is done once."""
 
-from botocore.exceptions import ClientError
-
-from bank import expect, note
+from bank import expect
 
 MISSING = "a-table-that-is-not-there"
 
@@ -24,30 +22,8 @@ def run(bank):
     ]
     expect(len(errors) >= len(sent), "the log does not name the missing table in each failure")
 
-    redrive(bank, len(payments))
+    bank.redrive()
     bank.wait_until_booked(*payments)
     bank.wait_until_empty()
     bank.expect_booked_once(*payments)
     bank.wait_for_dead_letters(0)
-
-
-def redrive(bank, count):
-    """Moves the dead letters back as they are."""
-    try:
-        attributes = bank.stack.sqs.get_queue_attributes(
-            QueueUrl=bank.dead_letters, AttributeNames=["QueueArn"]
-        )["Attributes"]
-        bank.stack.sqs.start_message_move_task(SourceArn=attributes["QueueArn"])
-    except ClientError as error:
-        if error.response["Error"]["Code"] not in (
-            "InvalidAction",
-            "UnsupportedOperation",
-            "AWS.SimpleQueueService.UnsupportedOperation",
-            "InternalFailure",
-            "NotImplemented",
-        ):
-            raise
-        note("the endpoint has no StartMessageMoveTask: by receive, send, delete")
-        for letter in bank.take_dead_letters(count):
-            bank.stack.sqs.send_message(QueueUrl=bank.queue, MessageBody=letter["Body"])
-            bank.delete_dead_letter(letter)
