@@ -133,20 +133,22 @@ impl fmt::Display for RecordError {
             Self::OtherOwner(OwnerKind::Client) => {
                 "another HTTP client has used the key of this `run` call, so nothing was written. \
                  If each client has its own work, add the client's id to the key, but only once no \
-                 earlier request can be retried. If all clients share this work on purpose, pass \
-                 `CallKey::of_all_clients(key)`. More: docs/outcomes.md#other_owner"
+                 earlier request can be retried (docs/changing.md#change-the-key-or-the-consumer). \
+                 If all clients share this work on purpose, pass `CallKey::of_all_clients(key)`. \
+                 More: docs/outcomes.md#other_owner"
             }
             Self::OtherOwner(OwnerKind::Consumer) => {
                 "another consumer has used this Powertools key, so nothing was written. If two functions \
                  do different work, give each its own prefix. If they do the same work, or you have \
-                 renamed the consumer, use the name that the record was written with. \
+                 renamed the consumer, use the name that the record was written with. Make either change \
+                 only once no processed message can arrive again \
+                 (docs/changing.md#change-the-key-or-the-consumer). \
                  More: docs/outcomes.md#other_owner"
             }
             Self::Parked { has_called_others: true } => {
                 "a stream record with this key was parked and may have called other services, so nothing \
-                 was written. Reprocess the parked record, unless that was already done. If this payload \
-                 needs different calls, undo the earlier calls, delete every item with that \
-                 `redrive_key`, and use a new key"
+                 was written. Reprocess the parked record, unless that was already done or this payload \
+                 needs different calls. More: docs/parking.md#if-you-need-to-correct-the-payload"
             }
             Self::Parked { has_called_others: false } => {
                 "a stream record with this key was parked, so nothing was written. Unless it was already \
@@ -164,7 +166,9 @@ impl fmt::Display for RecordError {
                     f,
                     "the record of this key was edited, or not written by this crate: {problem}; nothing \
                      was written. Repair the item, because if you delete it, the handler and its steps run \
-                     again. If other code writes such items, give the records their own table"
+                     again. If other code writes such items, give the records their own table, but only \
+                     once no earlier message can arrive again. \
+                     More: docs/changing.md#change-the-key-or-the-consumer"
                 );
             }
         })
@@ -205,8 +209,8 @@ fn write_mismatch(
         }
         Compared::RunPayload => {
             "give `run` the payload with which the key was first used, and leave that field out of \
-             the payloads of new keys. If a deployment has changed the payload's type, make the new type \
-             serialize to the old JSON. Otherwise fix the code that reuses the key"
+             the payloads of new keys. If a deployment has changed the payload's type, see \
+             docs/run.md#if-the-payload-changes. Otherwise fix the code that reuses the key"
         }
     };
     write!(
@@ -229,9 +233,11 @@ impl fmt::Display for ForeignSteps {
             Self::DetailType => write!(
                 f,
                 "an event with a different `detail-type` has already run steps under this key, so \
-                 the handler did not run. If the two events are different operations, give each \
-                 its own key, or this one becomes a duplicate once the first is completed. If they \
-                 are the same operation, name the fields to compare with `fingerprint_at`, {ENDS_COMPARISON}"
+                 the handler did not run. If the two events are different operations, save this one, \
+                 because it becomes a duplicate once the first is completed, and give each its own \
+                 key only when no processed event can arrive again \
+                 (docs/changing.md#change-the-key-or-the-consumer). If they are the same operation, \
+                 name the fields to compare with `fingerprint_at`, {ENDS_COMPARISON}"
             ),
             #[cfg(feature = "http")]
             Self::Request => f.write_str(

@@ -131,7 +131,9 @@ pub(crate) fn noting_envelope(
     }
     error.with_note(&format!(
         "the body is still wrapped in an {sender} envelope. To read the message inside it, add \
-         `.envelope(Envelope::Detect)` to the service, and choose a key if it has none"
+         `.envelope(Envelope::Detect)` to the service, and choose a key if it has none. That can \
+         change its keys, so if it has processed other messages, first read \
+         docs/changing.md#change-the-key-or-the-consumer"
     ))
 }
 

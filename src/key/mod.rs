@@ -28,6 +28,8 @@ use crate::protocol::record_id::{RecordKey, refuse_none, whole_key};
 /// Choose a value that identifies one business operation, such as a payment's id. The default, the
 /// [message id](Key::message_id), detects only redeliveries by SQS. It does not detect a message
 /// that the producer sends twice, or that SQS redrives. The manual has more in `docs/keys.md`.
+/// To change the key of a deployed function, follow
+/// `docs/changing.md#change-the-key-or-the-consumer`.
 ///
 /// ```
 /// use lambda_idempotency::Key;

@@ -5,8 +5,9 @@ use super::machine::Mode;
 /// When a message claims its key: before its handler runs, together with its writes, or not at all.
 ///
 /// The first two choices keep a record of each message. They can run concurrently on the same key,
-/// so you can switch between them with an ordinary deployment. [`ByVersion`](Self::ByVersion) keeps
-/// no record.
+/// so you can switch between them with an ordinary deployment. But do not switch to
+/// [`AtCommit`](Self::AtCommit) if your handler calls other services, because it may then run for a
+/// duplicate. [`ByVersion`](Self::ByVersion) keeps no record.
 ///
 /// | Requests to DynamoDB for | [`First`](Self::First) | [`AtCommit`](Self::AtCommit) |
 /// | --- | --- | --- |

@@ -42,7 +42,8 @@ const NONE: [&str; 7] = [
     NIL_UUID,
 ];
 
-/// The advice at the end of an error about a key.
+/// The advice at the end of an error about a key. HTTP clients get it, too, so it states the wait
+/// without naming a page.
 pub(crate) const FIX: &str =
     "fix the producer, or choose a different key once no earlier message can arrive again";
 

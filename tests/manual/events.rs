@@ -281,3 +281,54 @@ async fn the_error_for_an_array_names_both_senders_and_what_works() -> Result<()
     }
     Ok(())
 }
+
+#[derive(Deserialize)]
+struct Job {
+    schedule: String,
+    time: String,
+}
+
+async fn run_job(_: Message<Job, Event>) -> Result<Transaction, HandlerError> {
+    let account = Update::of("accounts").key("id", "a");
+    Ok(Transaction::new().write(account.increment("balance", 1)))
+}
+
+#[tokio::test]
+async fn two_schedules_at_midnight_need_their_names_in_the_key() -> Result<(), TestError> {
+    for (has_name_in_key, jobs, mismatches) in [(true, 4, 0), (false, 2, 4)] {
+        let sandbox = sandbox().await?;
+        let idempotency = sandbox.idempotency().build()?;
+        let key = |job: &Job| format!("{}/{}", job.schedule, job.time);
+        let service = idempotency.event(run_job).key_by(key);
+        let service = match has_name_in_key {
+            true => service,
+            false => service.key(EventKey::body("/time")?),
+        };
+        let mut failed = 0;
+        for time in ["2027-01-01T00:00:00Z", "2027-02-01T00:00:00Z"] {
+            for schedule in ["invoices", "reports", "invoices", "reports"] {
+                let input = json!({ "schedule": schedule, "time": time });
+                failed += usize::from(is_mismatch(invoke(&sandbox, &service, &input).await));
+            }
+        }
+        assert_eq!(balance(&sandbox).await?, jobs);
+        assert_eq!(failed, mismatches);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_subject_and_the_topic_of_sns_are_not_compared() -> Result<(), TestError> {
+    let sandbox = sandbox().await?;
+    let service = service(sandbox.idempotency())?.key(EventKey::body("/id")?);
+    let mut event: Value = serde_json::from_str(include_str!("../../events/single/sns.json"))?;
+    for kind in ["payments", "refunds"] {
+        let notification = &mut event["Records"][0]["Sns"];
+        notification["MessageId"] = kind.into();
+        notification["Subject"] = kind.into();
+        notification["TopicArn"] = format!("arn:aws:sns:eu-central-1:123456789012:{kind}").into();
+        invoke(&sandbox, &service, &event).await?;
+    }
+    assert_eq!(balance(&sandbox).await?, 10);
+    Ok(())
+}

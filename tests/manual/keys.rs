@@ -289,3 +289,38 @@ async fn the_producers_id_survives_a_redrive_only_in_the_body_or_a_message_attri
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn keys_are_case_sensitive_even_if_they_are_uuids() -> Result<(), TestError> {
+    let (sandbox, _) = start().await?;
+    let service = service(sandbox.idempotency())?;
+    for (id, outcome) in [
+        ("p-1", Outcome::Completed),
+        ("P-1", Outcome::Completed),
+        ("95df01b4-ee98-4cb9-9903-4c221d41eb5e", Outcome::Completed),
+        ("95DF01B4-EE98-4CB9-9903-4C221D41EB5E", Outcome::Completed),
+        ("95df01b4-ee98-4cb9-9903-4c221d41eb5e", Outcome::Duplicate),
+    ] {
+        let message = sqs::json(&json!({ "payment_id": id, "amount": 40 }));
+        assert_eq!(deliver(&sandbox, &service, message).await.0, outcome);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_subject_and_the_topic_of_sns_are_not_compared() -> Result<(), TestError> {
+    let (sandbox, _) = start().await?;
+    let service = service(sandbox.idempotency())?.envelope(Envelope::Detect);
+    for (kind, amount, outcome) in [
+        ("payments", 40, Outcome::Completed),
+        ("refunds", 40, Outcome::Duplicate),
+        ("payments", 50, Outcome::Failed),
+    ] {
+        let mut notification: Value = serde_json::from_str(payment(amount).sns(kind).body())?;
+        notification["Subject"] = kind.into();
+        notification["TopicArn"] = format!("arn:aws:sns:eu-west-1:123456789012:{kind}").into();
+        let message = sqs::json(&notification);
+        assert_eq!(deliver(&sandbox, &service, message).await.0, outcome);
+    }
+    Ok(())
+}

@@ -126,11 +126,9 @@ async fn a_second_function_fails_unless_it_has_its_own_prefix() -> Result<(), Te
             let delivery = sandbox.deliver(&function, [&order]).await;
             delivery.assert_all(outcome);
             let told = format!("{:?}", delivery.reports());
-            assert_eq!(
-                told.contains("another consumer"),
-                outcome == Outcome::Failed,
-                "{told}"
-            );
+            for text in ["another consumer", "#change-the-key-or-the-consumer"] {
+                assert_eq!(told.contains(text), outcome == Outcome::Failed, "{told}");
+            }
         }
         assert_eq!(sandbox.items::<Value>("totals").await?[0]["amount"], total);
     }

@@ -157,7 +157,9 @@ impl Expression {
             tracing::warn!(
                 "the JMESPath expression {text:?} may use all message attributes. The CLI's \
                  `redrive` adds an attribute, so a redriven message would get a new key and be \
-                 processed again. Select the attributes by name, or use the redrive of SQS"
+                 processed again. Use the redrive of SQS, or select the attributes by name once no \
+                 earlier message can arrive again. \
+                 More: docs/changing.md#change-the-key-or-the-consumer"
             );
         }
         Ok(expression)

@@ -128,10 +128,7 @@ impl Prefix {
             let fault = json::describe(&error);
             Error::new(
                 ErrorKind::InvalidKey,
-                format!(
-                    "no idempotency key: the selected value can't be hashed ({fault}); fix the producer, \
-                     or select another value"
-                ),
+                format!("no idempotency key: the selected value can't be hashed ({fault}); {FIX}"),
             )
         };
         let value = Node::read(json).map_err(unusable)?;

@@ -123,8 +123,9 @@ fn value_at<'b>(pointer: &Pointer, body: &'b str) -> Result<&'b str, Error> {
     let why = match json::find(body, pointer) {
         Ok(Some(value)) => return Ok(value.get()),
         Ok(None) => format!(
-            "it has no value at {pointer}. Give `fingerprint_at` only fields that every body has, \
-             or have the producer send `null`"
+            "it has no value at {pointer}. Have the producer send `null`, or give `fingerprint_at` \
+             only fields that every body has, after which the keys that are already used are no \
+             longer compared"
         ),
         Err(error) => format!(
             "it is not JSON ({}). Fix the producer, or remove `fingerprint_at` if your decoder \

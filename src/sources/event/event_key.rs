@@ -33,7 +33,8 @@ use crate::protocol::record_id::{RecordKey, whole_key};
 /// # Ok::<(), lambda_idempotency::Error>(())
 /// ```
 ///
-/// The id must identify one event, not an item that changes: see `docs/keys.md`.
+/// The id must identify one event, not an item that changes: see `docs/keys.md`. To change the key
+/// of a deployed function, follow `docs/changing.md#change-the-key-or-the-consumer`.
 ///
 /// [`key_by`]: crate::EventService::key_by
 #[derive(Clone, Default)]
@@ -125,7 +126,8 @@ impl EventKey {
                 ErrorKind::InvalidKey,
                 "no idempotency key: several records of the batch have the same id, \
                  probably because an enrichment has split a message. Give each part its own key \
-                 with `key_by`. \
+                 with `key_by`, but only once no processed message can arrive again \
+                 (docs/changing.md#change-the-key-or-the-consumer). \
                  More: docs/events.md#if-the-pipe-has-an-input-transformer-or-an-enrichment",
             )),
             (KeyKind::Own, SourceKind::Pipe, Some(_)) => {
@@ -138,9 +140,11 @@ impl EventKey {
             (KeyKind::Own, _, None) => Err(Error::new(
                 ErrorKind::MissingKey,
                 "no idempotency key: the event has no id from its source, or its id is empty, or \
-                 its `detail` is null. Choose a key with `EventKey::body` or `key_by`. If a schedule \
-                 sends a constant input, put the scheduled time into that input and use it as the \
-                 key, because a constant key would skip the next job. \
+                 its `detail` is null. Choose a key with `EventKey::body` or `key_by`, but only once \
+                 no processed event can arrive again \
+                 (docs/changing.md#change-the-key-or-the-consumer). If a schedule sends a constant \
+                 input, put the schedule's name and the scheduled time into that input, and build \
+                 the key from both, or other jobs are skipped. \
                  More: docs/events.md#choose-a-key",
             )),
         }

@@ -50,7 +50,9 @@ impl<B: Send + 'static> Processor<EventAdapter<B>> {
             let error = Error::new(
                 ErrorKind::InvalidKey,
                 "several parts of one message have the same key, so only one of them could take \
-                 effect, and none was run. Put an id of the part into the key. If one of them is \
+                 effect, and none was run. Put an id of the part into the key, but only once no \
+                 processed message can arrive again \
+                 (docs/changing.md#change-the-key-or-the-consumer). If one of the parts is \
                  enough, call `without_fingerprint()`. \
                  More: docs/events.md#if-the-pipe-has-an-input-transformer-or-an-enrichment",
             );

@@ -175,8 +175,7 @@ pub(super) fn refuse_own_records(
         Some(()) => Err(Error::new(
             ErrorKind::Configuration,
             "the pipe sends changes of this function's own idempotency records, which would cause \
-             an endless loop, so nothing was run. Give the pipe a filter that leaves them out, or \
-             keep them in a separate table",
+             an endless loop, so nothing was run. Give the pipe a filter that leaves them out",
         )),
     }
 }
@@ -194,7 +193,7 @@ pub(super) fn refuse_table_changes(events: &[Result<Event, Error>]) -> Result<()
              can write a change twice, and with the default key, it would take effect twice. Name \
              each change with `key_by`, and leave its `eventID` out with `fingerprint_except`. If \
              the function is already deployed, first follow the row for such a pipe in \
-             CHANGELOG.md#upgrading. More: docs/events.md#eventbridge-pipes",
+             docs/upgrading.md. More: docs/events.md#eventbridge-pipes",
         ));
     }
     Ok(())

@@ -56,8 +56,8 @@ impl Idempotency {
     /// # If you add a queue later
     ///
     /// During the switch, an event can arrive once directly and once through the queue. The crate
-    /// recognizes the duplicate only if both paths use the same key. If you have used the default
-    /// key, give the SQS service these settings:
+    /// recognizes the duplicate only if both paths use the same consumer and the same key. If you
+    /// have used the default key, give the SQS service these settings:
     ///
     /// | Source | Envelope | Key |
     /// | --- | --- | --- |
@@ -66,7 +66,8 @@ impl Idempotency {
     ///
     /// With `fingerprint_at` or `fingerprint_body`, the crate cannot compare an event that arrived
     /// directly with a copy that arrives through the queue. If you use one of them, or if your events
-    /// come from S3 or a pipe, wait until all retries have ended before you switch.
+    /// come from S3 or a pipe, wait until all retries have ended before you switch: see
+    /// `docs/changing.md#change-the-key-or-the-consumer`.
     ///
     /// [retries]: https://docs.aws.amazon.com/lambda/latest/dg/invocation-async-error-handling.html
     pub fn event<B, H>(&self, handler: H) -> EventService<B>

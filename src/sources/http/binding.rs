@@ -118,17 +118,23 @@ impl BoundPart {
         match self {
             Self::Scope => {
                 "a request was rejected, because another client has used the same Powertools key. \
-                 Add the client's id to the key"
+                 If each client has its own work, add the client's id to the key, but only once no \
+                 earlier request can be retried. \
+                 More: docs/changing.md#change-the-key-or-the-consumer"
             }
             Self::Operation => {
                 "a request was rejected, because its Powertools key was used with another method \
-                 or route. Add the method and the route to the key"
+                 or route. If these are different operations, add the method and the route to the \
+                 key, but only once no earlier request can be retried. \
+                 More: docs/changing.md#change-the-key-or-the-consumer"
             }
             Self::Session => {
                 "a request was rejected, because another session of the same IAM role has used its \
-                 key. Choose `Scope::iam_session()` if people share a role, `Scope::iam_role()` if \
-                 each role is one client, or `Scope::from_fn` for callers that come through \
-                 Cognito or CloudFront. More: docs/http.md#choose-a-scope"
+                 key. If each role is one client, choose `Scope::iam_role()`. Choose \
+                 `Scope::iam_session()` if people share a role, or `Scope::from_fn` for callers that \
+                 come through Cognito or CloudFront, but only once no earlier request can be \
+                 retried (docs/changing.md#change-the-key-or-the-consumer). \
+                 More: docs/http.md#choose-a-scope"
             }
             Self::Query => {
                 "a request was rejected, because its key was used before with the values of a \
@@ -137,13 +143,15 @@ impl BoundPart {
             }
             Self::TemplateValues => {
                 "a request was rejected, because its key was used before on another path that \
-                 matches the same template. To give each path its own keys, let the function that \
-                 you pass to `route` return the path with its values"
+                 matches the same template. If the paths are different operations, let the function \
+                 that you pass to `route` return the path with its values, but only once no earlier \
+                 request can be retried. More: docs/changing.md#change-the-key-or-the-consumer"
             }
             Self::Path | Self::Parameters => {
                 "a request was rejected, because its key was used before under another prefix of \
-                 the router. To give each prefix its own keys, let the function that you pass to \
-                 `route` return the path of axum's `OriginalUri`. \
+                 the router. If the prefixes are different operations, let the function that you pass \
+                 to `route` return the path of axum's `OriginalUri`, but only once no earlier request \
+                 can be retried (docs/changing.md#change-the-key-or-the-consumer). \
                  More: docs/http.md#if-one-service-is-mounted-under-several-prefixes"
             }
         }

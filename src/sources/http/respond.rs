@@ -43,8 +43,9 @@ const NO_EFFECT_IN_PREFLIGHT: &str = "the request is a CORS preflight, so its ha
 
 /// What only the operator is told if a request lacks the key's header.
 const KEY_MAY_BE_ELSEWHERE: &str = "if the sender puts its id into the body or into another header, \
-    as a webhook does, take the key from there with `key_at` or `key_header`. \
-    More: docs/http.md#receive-a-webhook";
+    as a webhook does, take the key from there with `key_at` or `key_header`. If other requests \
+    have had the header, first wait until they can't be retried \
+    (docs/changing.md#change-the-key-or-the-consumer). More: docs/http.md#receive-a-webhook";
 
 /// The replies of the handler's transaction and of each alternative, in order. The error is the
 /// part in which the request differs from an earlier one, if that kept the handler from running.

@@ -30,6 +30,10 @@ use crate::protocol::record::FencingToken;
 /// A scope does not replace authorization: requests with an unprotected method, such as `GET`, run
 /// even if they identify no client. All such requests count as one client for a `run` call in the
 /// handler. The idempotency table holds only a hash of the client's id.
+///
+/// The scope is part of each key. To change it in a deployed function, follow
+/// `docs/changing.md#change-the-key-or-the-consumer`, unless you switch from
+/// [`authorizer`](Self::authorizer) to [`iam_role`](Self::iam_role).
 #[derive(Clone)]
 pub struct Scope(Rule);
 

@@ -240,7 +240,8 @@ impl<T> HttpService<T> {
     /// with Powertools for AWS Lambda. The key must be the value that the Powertools function
     /// selects. The id of such a record contains no scope, so that value should include the client,
     /// the method and the path. Otherwise an unrelated request with the same key gets 403, 422, or
-    /// the reply that Powertools has stored.
+    /// the reply that Powertools has stored. To add them to a deployed key, follow
+    /// `docs/changing.md#change-the-key-or-the-consumer`.
     #[must_use]
     pub fn key_by(
         mut self,
@@ -332,7 +333,8 @@ impl<T> HttpService<T> {
     ///
     /// Set it if clients can reach one operation by several paths, for example with and without the
     /// base path of a custom domain. You can also use it to add a tenant that you read from the
-    /// host or the query. With this function, `/v1/seats/7` and `/seats/7` are the same operation:
+    /// host, the query or a header, if no retry changes that value. With this function,
+    /// `/v1/seats/7` and `/seats/7` are the same operation:
     ///
     /// ```
     /// use axum::extract::OriginalUri;
@@ -367,7 +369,7 @@ impl<T> HttpService<T> {
     /// ```
     ///
     /// The route is part of the stored key. If a deployment changes the route of a request, a retry
-    /// of an earlier request runs again.
+    /// of an earlier request runs again, so follow `docs/changing.md#change-the-key-or-the-consumer`.
     ///
     /// Do not begin with `parts.uri.path()`, and do not return a template such as `/orders/{id}`:
     /// see `docs/http.md#if-one-operation-has-several-paths`.
@@ -377,7 +379,7 @@ impl<T> HttpService<T> {
     /// - With an HTTP API, the default route and the example remove the stage from the start of the
     ///   path, so do not give a stage the same name as the first segment of one of your paths. A
     ///   bare `/prod` stays as it is, and is a different route from `/`. In payload format 1.0,
-    ///   neither removes the stage, so your function must remove it.
+    ///   neither removes the stage. If your function starts to remove it, that changes the route.
     /// - Outside Lambda, a router can remove a prefix before the crate sees the path: see
     ///   `docs/http.md#if-one-service-is-mounted-under-several-prefixes`.
     #[must_use]

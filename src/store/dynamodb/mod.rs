@@ -130,7 +130,8 @@ impl DynamoDbStore {
     /// All records are then in one partition, which DynamoDB serves with at most 1,000 write units
     /// per second, or about 300 messages without steps. Prefer
     /// [`fixed_sort_key`](Self::fixed_sort_key), which has no such limit, unless you share the
-    /// records with Powertools for AWS Lambda.
+    /// records with Powertools for AWS Lambda. After a switch between the two, the crate finds none
+    /// of its earlier records, so follow `docs/changing.md#change-the-key-or-the-consumer`.
     #[must_use]
     pub fn composite_key(
         self,

@@ -51,8 +51,8 @@ const KNOWN_PHRASES: &[(&str, &str)] = &[
     ("Type mismatch for key", WRONG_KEY),
     (OTHER_SCHEMA, WRONG_KEY),
     ("One of the required keys was not given", WRONG_KEY),
-    ("Size of hashkey", "; a partition key takes at most 2,048 bytes: shorten or hash the value"),
-    ("Aggregated size of all range keys", "; a sort key takes at most 1,024 bytes: shorten or hash the value"),
+    ("Size of hashkey", "; a partition key takes at most 2,048 bytes: shorten or hash only longer values"),
+    ("Aggregated size of all range keys", "; a sort key takes at most 1,024 bytes: shorten or hash only longer values"),
     ("Size limit exceeded for Index Key", LONG_INDEX_KEY),
     ("Type mismatch for Index Key", WRONG_INDEX_KEY),
     ("secondary index key", WRONG_INDEX_KEY),
@@ -83,7 +83,7 @@ const WRONG_RECORD_KEY: &str = "; if the idempotency table has a partition key a
     name both with `DynamoDbStore::fixed_sort_key` or `DynamoDbStore::composite_key`, and check \
     the order of the arguments. If its only key is not the string `id`, set `AttributeNames::id`";
 const LONG_INDEX_KEY: &str = "; the partition key of an index takes 2,048 bytes, its sort key \
-    1,024: shorten or hash the value";
+    1,024: shorten or hash only longer values";
 const WRONG_INDEX_KEY: &str = "; the key of an index can't be empty, null or of another type: \
     leave the attribute out of an item that has no value for it";
 const MISSING_ATTRIBUTE: &str = "; read an attribute that may be missing with `if_not_exists`, \

@@ -100,16 +100,17 @@ async fn a_missing_key_is_not_blamed_on_added_fields_if_there_are_none() {
 }
 
 #[tokio::test]
-async fn a_schedule_with_a_constant_input_is_advised_to_use_the_scheduled_time() {
+async fn a_schedule_with_a_constant_input_is_advised_to_use_its_name_and_the_time() {
     let lab = Lab::new().await;
     let constant = json!({ "job": "invoices" });
     let error = invoke(&lab, &paying(&lab), constant).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::MissingKey);
-    assert!(error.to_string().contains("the scheduled time"), "{error}");
+    let advice = "the schedule's name and the scheduled time";
+    assert!(error.to_string().contains(advice), "{error}");
 
-    let advised = paying(&lab).key(EventKey::body("/time").unwrap());
+    let advised = paying(&lab).key(EventKey::body("/job").unwrap());
     for month in ["01", "01", "02"] {
-        let input = json!({ "job": "invoices", "time": format!("2027-{month}-01T00:00:00Z") });
+        let input = json!({ "job": format!("invoices/2027-{month}-01T00:00:00Z") });
         invoke(&lab, &advised, input).await.unwrap();
     }
     assert_eq!(lab.balance("a").await, 20);

@@ -54,7 +54,7 @@ async fn a_pipe_refuses_changes_without_a_key_and_counts_them_once_with_the_advi
         let service = paying(&lab).pipe();
         let error = invoke(&lab, &service, &batch).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Configuration);
-        for advice in ["`key_by`", "`fingerprint_except`", "CHANGELOG.md#upgrading"] {
+        for advice in ["`key_by`", "`fingerprint_except`", "docs/upgrading.md"] {
             assert!(error.to_string().contains(advice), "{error}");
         }
         assert!(lab.take_reports().is_empty());

@@ -159,6 +159,7 @@ async fn two_clients_with_one_role_do_not_share_a_reply() {
         let second = send(&lab, Scope::authorizer(), &bob).await;
         assert_eq!(problem(&second), (403, "configuration".to_owned()));
         assert!(logs.text().contains("`Scope::iam_session()`"));
+        assert!(logs.text().contains("#change-the-key-or-the-consumer"));
         let retry = send(&lab, Scope::authorizer(), &alice).await;
         let mut headers: Vec<_> = retry.headers().keys().map(|name| name.as_str()).collect();
         headers.sort_unstable();

@@ -90,6 +90,7 @@ async fn a_template_as_the_route_gets_no_reply_for_other_values() {
     }
     assert_eq!(lab.balance("a").await, 10);
     assert!(logs.text().contains("return the path with its values"));
+    assert!(logs.text().contains("#change-the-key-or-the-consumer"));
 }
 
 #[tokio::test]
@@ -142,6 +143,7 @@ async fn a_reply_is_not_replayed_under_another_fixed_prefix() {
         assert_eq!(lab.balance("a").await, 10);
 
         assert!(logs.text().contains("`OriginalUri`"));
+        assert!(logs.text().contains("#change-the-key-or-the-consumer"));
         let advised = routes(service.route(|parts| {
             let OriginalUri(uri) = parts.extensions.get().unwrap();
             uri.path().to_owned()

@@ -1,6 +1,7 @@
 //! The programs of `docs/http.md`.
 
 mod rejections;
+mod routes;
 mod runs;
 mod webhooks;
 

@@ -50,7 +50,9 @@ const NO_ROOM: &str = "a message with ten attributes has no room for its origina
 const LOSES_KEY: &str = "the key uses a message attribute that the crate would add or replace in \
      the dead-lettered message, so SQS sends the message to the dead-letter queue at \
      `maxReceiveCount` instead. Select the key's attributes by name, and avoid the names that the \
-     crate adds. More: docs/errors.md#if-a-permanent-failure-comes-back";
+     crate adds, but change the key only once no earlier message can arrive again \
+     (docs/changing.md#change-the-key-or-the-consumer). \
+     More: docs/errors.md#if-a-permanent-failure-comes-back";
 
 /// How a move to the dead-letter queue could change the keys of a service's messages.
 #[derive(Clone, Copy)]
