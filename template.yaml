@@ -704,7 +704,7 @@ Outputs:
     Description: The queue of messages that have failed five times.
     Value: !Ref DeadLetterQueue
   DeadLetterQueueArn:
-    Description: For `aws sqs start-message-move-task --source-arn`, once the cause is fixed.
+    Description: For `aws sqs start-message-move-task --source-arn`, only if the conditions of 'Redrive with SQS' in docs/operating.md hold.
     Value: !GetAtt DeadLetterQueue.Arn
   MappingId:
     Description: For `aws lambda update-event-source-mapping --no-enabled --uuid`, if the store is down.
@@ -734,7 +734,7 @@ Outputs:
     Value: !Ref FifoDeadLetterQueue
   FifoDeadLetterQueueArn:
     Condition: HasFifoQueue
-    Description: Like DeadLetterQueueArn, for the FIFO queue.
+    Description: The ARN of the FIFO dead-letter queue; see 'Before you redrive a FIFO queue' in docs/operating.md.
     Value: !GetAtt FifoDeadLetterQueue.Arn
   FifoMappingId:
     Condition: HasFifoQueue

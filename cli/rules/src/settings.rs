@@ -62,7 +62,7 @@ impl Settings {
     #[must_use]
     pub fn unnamed_reader(&self, function: &str) -> Unread {
         Unread(format!(
-            "{function} reads the same queue and names no table, so it may not share the records: set its variable {}",
+            "{function} reads the same queue and names no table, so it may not share the records: set its variable {} to the table that it already uses",
             self.table_variable
         ))
     }

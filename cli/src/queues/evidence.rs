@@ -413,7 +413,7 @@ impl<'a> Evidence<'a> {
 /// Adds advice to an error that has ended the check of the options.
 fn unchecked(why: Failure) -> Failure {
     Failure::new(format!(
-        "{why}; try again, or skip this check with --trust-options"
+        "{why}; try again, or skip this check with --trust-options if the options are the function's"
     ))
 }
 

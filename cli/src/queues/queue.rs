@@ -433,7 +433,7 @@ impl<'a> Queue<'a> {
             return;
         }
         let why = if self.is_at_limit {
-            "SQS limits the messages in flight, and hands out those that stay again; `redrive --all` moves them out of the way"
+            "SQS limits the messages in flight, and hands out those that stay again; `redrive --all` moves them out of the way, but first read `explain done`"
         } else if is_fifo(self.name()) {
             "a FIFO queue shows the first messages of a group only, until they are gone"
         } else if self.seen_again > self.seen.len() {

@@ -50,13 +50,14 @@ gaps! {
         fault into one. Check that your messages can be decoded and have a key",
     /// A message that its producer resends would get a new key, and take effect twice.
     NotSentAgain: "not tried: the producer sends a message again, because the copy would get a new key and take \
-        effect twice. If your data has an id that no other message has, set `.key(…)` or `.key_by(…)` to it, and on a deployed \
-        stream also `.park_permanent(…)`. If it has \
-        only the id of an order or the like, that key would drop later messages, so keep your key and accept this gap: \
-        docs/testing.md#check-the-gaps",
+        effect twice. If your data has an id that no other message has, set `.key(…)` or `.key_by(…)` to it, but on a deployed \
+        function only after the wait in docs/changing.md#change-the-key-or-the-consumer (and on a deployed stream \
+        together with `.park_permanent(…)`). If your data has only the id of an order or the like, that key would drop later \
+        messages, so keep your key and accept this gap: docs/testing.md#check-the-gaps",
     /// The key depends on a value that a redrive from the dead-letter queue replaces.
     NotMoved: "not tried: a redrive from the dead-letter queue. A redrive replaces the deduplication id and the \
-        sender id, and your key depends on one of them. Send that value in the body, and take the key from there",
+        sender id, and your key depends on one of them. Send that value in the body, and take the key from there, but on a \
+        deployed function only after the wait in docs/changing.md#change-the-key-or-the-consumer",
     /// Some messages fail even without a fault.
     NotDone: "in a run without a fault, some messages were not done either, so the test kit no \
         longer requires that each case finishes its messages. If those messages are meant to fail, \
@@ -90,7 +91,7 @@ gaps! {
     /// The function reads a table that it also writes, and that read can return stale data.
     StaleReads: "not tried: a read returns stale data. The function reads a table that it also writes, so add \
         `consistent_read(true)` to that read. A global index has no consistent reads, so read the table instead, or \
-        give every transaction an optimistic lock on what was read",
+        see docs/contention.md#read-change-and-save for an optimistic lock on what was read",
     /// The function reads a table that it also writes, but no two messages overlap.
     NoRace: "not tried: two messages at once, although the function reads a table that it also writes. Send two \
         messages with different keys that change the same item, and let them overlap. \
@@ -127,7 +128,8 @@ gaps! {
     /// An asynchronous event can use up its retries while a crashed invocation holds its lease.
     LongLease: "not tried: both retries of an asynchronous event end while a crashed invocation still holds its \
         lease. Lambda retries only twice, so it would then drop the event. Lower `min_lease`, or put a queue in \
-        front of the function",
+        front of the function, but in front of a deployed one only after the wait in \
+        docs/changing.md#change-the-key-or-the-consumer",
     /// A crash at a call to a fake has poisoned a mutex.
     Poisoned: "not judged: the test kit crashed the function at a call while a mutex was locked. \
         That poisoned the mutex, which a real crash would not do. Release the lock before you \

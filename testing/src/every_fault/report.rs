@@ -42,7 +42,8 @@ pub(super) const CLOCK_AHEAD: &str = "\nThe function had no time left before its
 
 pub(super) const BY_VERSION: &str = "\nYour function uses `Claim::ByVersion`, so its handler also runs for a duplicate. \
     Only the version guard stops the writes, so check that the guarded write stores a version for which the guard is false. \
-    A deleted item has no version, so instead of deleting an item, put a higher version that is marked as deleted.";
+    A deleted item has no version, so a duplicate or a late message creates it again. \
+    More: docs/effects.md#use-a-version-guard";
 
 pub(super) const OWN_CLAIM: &str = "\nYour function sets `Claim::AtCommit` itself, although the name of this case \
     says `claim-first`. With that setting, the handler also runs for a duplicate.";

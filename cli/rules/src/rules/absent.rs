@@ -9,7 +9,10 @@ pub(super) fn resources(deployment: &Deployment) -> Verdict {
     }
     together(deployment.absent.iter().map(|thing| {
         let description = format!("{thing} does not exist");
-        let fix = format!("create {thing}, or correct the setting that names it");
+        let fix = format!(
+            "create {thing}, or correct the setting that names it # if it was a table with records, first read \
+             docs/operating.md#before-you-change-the-idempotency-table"
+        );
         Problem::new(description, fix, "").about(thing).into()
     }))
 }

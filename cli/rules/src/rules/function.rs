@@ -29,8 +29,8 @@ pub(super) fn invocations(function: &Function) -> Verdict {
     if function.reserved_concurrency.clone()? != Some(0) {
         return Ok(Ruling::Pass);
     }
-    let description =
-        "the reserved concurrency is 0: Lambda refuses every invocation, and no message runs";
+    let description = "the reserved concurrency is 0: Lambda refuses every invocation, and no message runs. \
+         Remove it only if no one has stopped the function on purpose";
     reserve_nothing(description.to_owned(), function)
 }
 

@@ -3,7 +3,7 @@
 use super::Feed;
 use super::function::reserve_nothing;
 use super::limits::CONCURRENCY;
-use super::verdict::{Problem, Ruling, Verdict, problem, together};
+use super::verdict::{Problem, Ruling, Verdict, WAIT, problem, together};
 use crate::model::{Function, Mapping, Read, Source};
 
 /// The number of messages that the library runs at once by default.
@@ -109,7 +109,7 @@ pub(super) fn enabled(mapping: &Mapping, _: &Function) -> Verdict {
     {
         return problem(
             "the mapping is disabled, and its queue has another reader: enabling it may lose or double messages (LI035)".to_owned(),
-            format!("remove {} # or disable the other reader first", mapping.name),
+            format!("remove {} # or disable the other reader first. {WAIT}", mapping.name),
             "",
         );
     }
@@ -140,7 +140,7 @@ pub(super) fn shared_queue(feed: &Feed<'_>) -> Verdict {
             feed,
             feed.mapping.rival_by_table.clone(),
             table,
-            "or give both the same table",
+            "or give both the same table, consumer and key",
         ),
     ])
 }
@@ -153,7 +153,7 @@ fn rival(feed: &Feed<'_>, name: Read<Option<String>>, difference: &str, advice: 
     problem(
         format!("{rival} reads the same queue with another {difference}"),
         format!(
-            "remove {} # from one reader only, {advice}",
+            "remove {} # from one reader only, {advice}. {WAIT}",
             feed.mapping.name
         ),
         "",

@@ -3,7 +3,7 @@
 use lambda_idempotency::Retention;
 
 use super::Feed;
-use super::verdict::{Problem, Ruling, Verdict, problem};
+use super::verdict::{Problem, Ruling, Verdict, WAIT, problem};
 use crate::model::{Function, Mapping, Read, Source, Stream, Table, TableType, Unread};
 use crate::settings::Settings;
 
@@ -99,7 +99,10 @@ pub(super) fn retention(mapping: &Mapping, function: &Function) -> Verdict {
             period(kept),
             period(needed)
         ),
-        format!("{variable}: \"{value}\" # a variable, which your code must pass to `retention`"),
+        format!(
+            "{variable}: \"{value}\" # only if no key recurs on purpose, because a longer retention drops its \
+             later messages (explain LI013). Your code must pass this variable to `retention`"
+        ),
         "",
     )
     .demanding(needed)
@@ -179,7 +182,7 @@ pub(super) fn key(table: &Table) -> Verdict {
             "the key is {}, and must be the string {KEY} (S) alone, unless your function sets \
              AttributeNames. First check that the function's variable, or --table, names the \
              idempotency table. The fix replaces the table and loses all its items: messages whose \
-             records it holds can run again",
+             records it holds can run again. {WAIT}",
             parts.join(" and ")
         ),
         format!(
@@ -199,7 +202,8 @@ pub(super) fn time_to_live(table: &Table) -> Verdict {
             format!(
                 "the time to live is on the attribute {attribute}, but the crate writes the end of a record into {TTL}, \
                  so records stay forever. If your own items expire by {attribute}, leave the table as it is, and give \
-                 the store `AttributeNames::expiration({attribute:?})`; this check can't see that setting. Otherwise \
+                 the store `AttributeNames::expiration({attribute:?})`, on a deployed function only after the wait \
+                 in docs/changing.md#change-the-key-or-the-consumer (this check can't see that setting). Otherwise \
                  turn the time to live off, wait an hour as DynamoDB demands, and apply the fix"
             ),
             format!(" # your own items then no longer expire by {attribute}"),

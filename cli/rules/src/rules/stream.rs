@@ -2,7 +2,7 @@
 
 use super::limits::RECORD_AGE;
 use super::mapping::update;
-use super::verdict::{Problem, Ruling, Verdict, problem, together};
+use super::verdict::{Problem, Ruling, Verdict, WAIT, problem, together};
 use crate::model::{Function, Mapping, Read, Source, Stream, Unread, any};
 
 const DESTINATION: &str = "DestinationConfig: { OnFailure: { Type: SQS, Destination: !GetAtt GivenUpBatches.Arn } } \
@@ -164,7 +164,10 @@ pub(super) fn feedback_loop(mapping: &Mapping, _: &Function) -> Verdict {
     }
     problem(
         "the function reads the changes of its own idempotency table: each record that it writes comes back as another change".to_owned(),
-        format!("remove {} # or keep the records in a table of their own", mapping.name),
+        format!(
+            "remove {} # only if the function needs no change of that table. Otherwise keep the records in a table of their own. {WAIT}",
+            mapping.name
+        ),
         "",
     )
 }
@@ -234,7 +237,7 @@ pub(super) fn shared(mapping: &Mapping, _: &Function) -> Verdict {
         "the consumers share the partitions: records of one key can run at the same time and out of \
          order"
             .to_owned(),
-        "remove ConsumptionMode # or use put_if_newer, and ignore this",
+        "remove ConsumptionMode # or ignore this if each item was stored with a version guard: see docs/effects.md#add-a-guard-to-existing-items",
         "",
     )
 }

@@ -2,6 +2,10 @@
 
 use crate::model::Read;
 
+/// Follows each fix that moves messages to another table or reader, to which they look new.
+pub(super) const WAIT: &str = "If the function is deployed, first let its earlier messages finish: \
+     see docs/changing.md#change-the-key-or-the-consumer";
+
 /// The result of a rule, or the reason why it could not be checked.
 pub(super) type Verdict = Read<Ruling>;
 

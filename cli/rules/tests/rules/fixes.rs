@@ -238,6 +238,29 @@ fn a_fix_that_can_let_messages_run_again_says_so() {
 }
 
 #[test]
+fn a_fix_that_changes_the_table_or_the_reader_names_the_wait() {
+    let other_table = "resources/Other: { Type: AWS::Serverless::Function, Properties: @node@ }
+        resources/Second: { Type: AWS::DynamoDB::Table, Properties: @table@ }
+        node/Runtime: nodejs22.x | node/Events: { In: { Type: SQS, Properties: @other@ } }
+        node/Environment: { Variables: { IDEMPOTENCY_TABLE: !Ref Second } }
+        other/FunctionResponseTypes: [ReportBatchItemFailures] | other/Queue: !GetAtt Orders.Arn";
+    let other_ttl = "table/TimeToLiveSpecification: { AttributeName: ttl, Enabled: true }";
+    let more = [("LI035", "", other_table), ("LI015", "", other_ttl)];
+    let listed = MISTAKES
+        .iter()
+        .filter(|(code, ..)| ["LI014", "LI018", "LI033", "LI035"].contains(code));
+    for (code, form, mistake) in listed.chain(&more) {
+        let report = Stack::good().with(form).with(mistake).report();
+        let found = report.problems.iter().find(|found| found.code == *code);
+        let text = format!("{:?}", found.expect(code));
+        assert!(
+            text.contains("docs/changing.md#change-the-key-or-the-consumer"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn more_receives_and_a_longer_visibility_together_fit_the_retention() {
     let stack = Stack::good().with("queue/MessageRetentionPeriod: 3000 | function/Timeout: 150 | queue/VisibilityTimeout: 180 | redrive/maxReceiveCount: 3");
     let before = stack.report();
