@@ -23,11 +23,13 @@ pub enum ErrorKind {
     /// outbox returns this kind if messages have waited too long to be sent.
     Undone,
     /// The message has no idempotency key: it is absent, `null`, empty or blank. The handler did
-    /// not run. Fix the producer, choose a different [`Key`](crate::Key), or see
-    /// [`MissingKey`](crate::MissingKey).
+    /// not run. Fix the producer, or see [`MissingKey`](crate::MissingKey). To choose a different
+    /// [`Key`](crate::Key), follow `docs/changing.md#change-the-key-or-the-consumer`.
     MissingKey,
     /// The value that was selected as the key can't be used as a key, or the body lacks a value
     /// that the fingerprint needs. The handler did not run. Fix the producer or the JSON pointer.
+    /// If that changes the keys of other messages, follow
+    /// `docs/changing.md#change-the-key-or-the-consumer`.
     /// `run` also returns this kind for a redrive key that its consumer has not parked.
     InvalidKey,
     /// The record, its envelope or its body can't be decoded. The handler did not run. Fix the
@@ -54,7 +56,8 @@ pub enum ErrorKind {
     /// other attempt has either completed the work or released the key.
     InProgress,
     /// The key was already used with a different payload. If both payloads describe the same
-    /// business operation, compare fewer fields. Otherwise, fix the producer that reuses keys.
+    /// business operation, compare fewer fields, but first read
+    /// `docs/changing.md#change-the-fingerprint`. Otherwise, fix the producer that reuses keys.
     PayloadMismatch,
     /// The key's record belongs to someone else: to another HTTP client, for a `run` call inside an
     /// HTTP handler, or to another consumer, for a Powertools key. See

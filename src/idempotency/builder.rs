@@ -120,7 +120,8 @@ impl IdempotencyBuilder {
     ///
     /// If two stacks share an account at a provider, give them different consumer names, or
     /// different prefixes if they use a Powertools key. Otherwise the provider treats one stack's
-    /// call as a repeat of the other's: see `docs/steps.md#the-downstream-key`.
+    /// call as a repeat of the other's: see `docs/steps.md#the-downstream-key`. If a stack is
+    /// already deployed, follow `docs/changing.md#change-the-key-or-the-consumer`.
     pub fn consumer(mut self, name: impl Into<String>) -> Self {
         self.consumer = Some(name.into());
         self
@@ -417,7 +418,7 @@ impl IdempotencyBuilder {
         if !self.has_table && claim != Claim::ByVersion {
             return wrong(format!(
                 "`Claim::{claim:?}` needs an idempotency table, and a builder from `without_table` \
-                 has none. Start with `IdempotencyBuilder::from_env`, or choose `Claim::ByVersion`"
+                 has none. Start with `IdempotencyBuilder::from_env` instead"
             ));
         }
         let shortest = self.min_lease.max(MIN_RETENTION);
@@ -426,8 +427,9 @@ impl IdempotencyBuilder {
             return wrong(format!(
                 "a retention of {} s is shorter than the minimum of {} s (16 minutes, or \
                  `min_lease` if that is longer). A duplicate takes effect again once its record \
-                 has expired, so choose a retention that is longer than a message can take to \
-                 arrive again",
+                 has expired. Unless a key recurs for a new operation, choose a retention that is \
+                 longer than a message can take to arrive again. More: \
+                 docs/retention.md#how-long-is-long-enough",
                 retention.as_secs(),
                 shortest.as_secs()
             ));

@@ -140,8 +140,9 @@ impl Shared {
         Err(Error::new(
             ErrorKind::Configuration,
             "`fingerprint_except` compares nothing with a retention below 14 days, so nothing was \
-             run. Increase the retention, or call `without_fingerprint()` instead, which takes any \
-             body with a completed key for a duplicate. More: docs/keys.md#choose-what-is-compared",
+             run. To keep that retention, call `without_fingerprint()` instead, which takes any \
+             body with a completed key for a duplicate. Increase the retention only if no key \
+             recurs for a new operation. More: docs/keys.md#choose-what-is-compared",
         ))
     }
 

@@ -28,7 +28,7 @@ use crate::trace::{TRACEPARENT, TRACESTATE, TraceContext};
 ///
 /// SQS can deliver a message many times, always with the same [`message_id`](Self::message_id). A
 /// redrive from a dead-letter queue (DLQ) [gives the message a new id][redrive], so take your keys
-/// from the body.
+/// from the body. To change a deployed key, follow `docs/changing.md#change-the-key-or-the-consumer`.
 ///
 /// `Debug` prints neither the body nor the values of attributes.
 ///
@@ -72,7 +72,7 @@ impl Delivery {
     }
 
     /// Returns the id that SQS gave the message, if the event has one. A redrive changes this id,
-    /// so take your keys from the body.
+    /// so a new function should take its keys from the body.
     pub fn message_id(&self) -> Option<&str> {
         self.fields.message_id.as_deref()
     }

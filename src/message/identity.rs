@@ -22,8 +22,9 @@ impl Delivery {
     /// SQS allows ten attributes on a message. Send at most nine, to leave room for that attribute.
     ///
     /// **A redrive by SQS itself, such as from the console, changes this id,** unless the message
-    /// already has the attribute. So take the key for `run` or for a downstream call from the body,
-    /// and use this id to follow a message in your log:
+    /// already has the attribute. So take the key for `run` or for a downstream call from the body.
+    /// To change a deployed key, follow `docs/changing.md#change-the-key-or-the-consumer`. Use this
+    /// id to follow a message in your log:
     ///
     /// ```
     /// # fn log(delivery: &lambda_idempotency::Delivery) {

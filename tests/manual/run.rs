@@ -151,6 +151,34 @@ async fn only_a_key_from_the_body_survives_a_redrive_by_sqs() -> Result<(), Test
     Ok(())
 }
 
+#[tokio::test]
+async fn a_downstream_key_names_a_run_once_the_service_has_a_key() -> Result<(), TestError> {
+    let sandbox = Sandbox::builder().table("counts", ["id"]).start().await?;
+    let idempotency = sandbox.idempotency().build()?;
+    let without_key = idempotency.clone().sqs(move |message: Message<u32>| {
+        let (idempotency, key) = (idempotency.clone(), message.downstream_key("count"));
+        let count = Update::of("counts").key("id", "all").increment("n", 1);
+        async move {
+            let work = async |_| Ok(Transaction::new().write(count));
+            idempotency.run(key, &(), message.deadline(), work).await?;
+            Ok(())
+        }
+    });
+    let with_key = without_key.clone().key(Key::message_id());
+    let message = sqs::json(&1);
+    for (service, outcome) in [
+        (&without_key, Outcome::Failed),
+        (&with_key, Outcome::Completed),
+        // The key that the page names for a deployed function shares the default key's records.
+        (&without_key, Outcome::Duplicate),
+    ] {
+        let delivered = sandbox.deliver(service, [&message]).await;
+        delivered.assert_all(outcome);
+    }
+    assert_eq!(sandbox.items::<Value>("counts").await?[0]["n"], 1);
+    Ok(())
+}
+
 /// Saves an order in a `run`. For two orders, the closure fails for good after or in a step.
 async fn save_in_a_run(
     idempotency: Idempotency,

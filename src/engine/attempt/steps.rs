@@ -114,9 +114,9 @@ impl<'e> Driver<'e> {
         let check = "Check at the provider whether a call must be undone";
         let line = if writes == CommittedWrites::Nothing && self.steps.context.has_called() {
             format!(
-                "the message is stale, so it writes nothing, but {summary}. {check}. To write \
-                 something in this case, such as a refund request, add `if_stale` to the \
-                 transaction"
+                "the message is stale, so it writes nothing, but {summary}. {check}. Request a \
+                 refund in `if_stale` only for a step that sends its downstream key. More: \
+                 docs/steps.md#if-your-commit-fails-after-the-call"
             )
         } else if is_first && self.steps.context.run_failure().is_some() {
             format!(
@@ -246,8 +246,8 @@ impl<'e> Driver<'e> {
                         step = %pending_step.name,
                         "another attempt has already saved a different result for this step, so \
                          the call was made twice. The handler continues with the result that was \
-                         saved first. Check that the step sends its downstream key to the \
-                         provider. More: docs/steps.md#when-a-call-is-repeated"
+                         saved first. Check that the step sends the provider the same idempotency \
+                         key in every attempt. More: docs/steps.md#when-a-call-is-repeated"
                     );
                 }
                 recorder.steps.resume(record.steps);

@@ -76,7 +76,8 @@ impl StepStorage {
     /// The storage if steps were not turned on in the [builder](crate::IdempotencyBuilder).
     pub(crate) const NOT_ENABLED: Self = Self::Off(
         "steps are off, so its result would not be saved. Call `.strict_steps()` on the builder \
-         of `Idempotency`",
+         of `Idempotency`. If the function is already deployed, first read \
+         docs/changing.md#change-steps",
     );
 
     /// The storage with [`Claim::ByVersion`](crate::Claim::ByVersion).

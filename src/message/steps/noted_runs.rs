@@ -99,7 +99,7 @@ impl StepContext {
                 if !steps.leave_room_for(MAX_RESULT_BYTES) {
                     return Err(
                         "the record of the handler around its `run` call is full. Store large \
-                         results elsewhere, or split the work into several messages",
+                         results elsewhere, such as in S3, and return references to them",
                     );
                 }
                 if !steps.record_label(step, entry.clone(), id.clone()).await {

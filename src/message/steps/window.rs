@@ -51,9 +51,9 @@ impl StepContext {
         let refusal = StepBlocked::for_now(format!(
             "{step} has no result, and was not called again, because {why}. The provider may have \
              forgotten the key, so ask it whether the call has taken effect. If so, store its answer \
-             with `lambda-idempotency resolve`; if not, run `resolve --call-again`. If a repeat does \
-             no harm, deploy a longer window with `repeat_within`. More: \
-             docs/steps.md#when-a-call-is-repeated"
+             with `lambda-idempotency resolve`; run `resolve --call-again` only if no step without \
+             a result has taken effect. If a repeat does no harm, deploy a longer window with \
+             `repeat_within`. More: docs/steps.md#when-a-call-is-repeated"
         ));
         for step_context in self.ancestors() {
             step_context.with_state(|state| {

@@ -1,6 +1,8 @@
 //! The programs of `docs/steps.md`.
 
 mod lookups;
+mod random_ids;
+mod refunds;
 mod stuck;
 mod unfinished;
 mod window;
