@@ -1,7 +1,7 @@
 //! The snippets of `docs/by-version.md`.
 
 use aws_sdk_dynamodb::types::{AttributeValue, Put};
-use lambda_idempotency::stream::{Change, Changed};
+use lambda_idempotency::stream::{Change, Changed, DynamoDbRecord};
 use lambda_idempotency::{
     Claim, Error, HandlerError, IdempotencyBuilder, Message, SqsService, Transaction, Write,
 };
@@ -9,7 +9,7 @@ use lambda_idempotency_testing::{Sandbox, Stream, TestError, sqs};
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use crate::support::{drain, number, scan};
+use crate::support::{MINUTE, drain, number, scan};
 use crate::types::{insertion, item};
 
 type Product = Value;
@@ -191,6 +191,51 @@ async fn the_old_stream_has_to_end_before_the_new_attribute_is_deployed() -> Res
 
         drain(&sandbox, &mut old, &function(reads_the_old_stream_with)).await;
         drain(&sandbox, &mut new, &function("stream_version_2")).await;
+
+        let tea = &scan(&sandbox, "products").await?[1];
+        assert_eq!(tea["version"], number(copied));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_parked_change_is_reprocessed_before_the_stream_is_replaced() -> Result<(), TestError> {
+    for (is_reprocessed_first, copied) in [(true, 2), (false, 1)] {
+        let tables = Sandbox::builder().table("products", ["id"]);
+        let sandbox = tables.table("parked", ["id"]).start().await?;
+        let idempotency = sandbox.idempotency().build()?;
+        // The old stream has reached higher sequence numbers than the new one.
+        let mut old = Stream::dynamodb("old", sandbox.clock());
+        old.put("coffee", &product(1));
+        old.put("tea", &product(1));
+        let broken = async |_: Changed<Value>| Err::<(), _>(HandlerError::permanent("a bug"));
+        let broken = idempotency.dynamodb_stream(broken).park_permanent("parked");
+        drain(&sandbox, &mut old, &broken).await;
+        let reprocess = async |attribute| {
+            for item in scan(&sandbox, "parked").await? {
+                let [key, payload] =
+                    ["redrive_key", "payload"].map(|name| item[name].as_s().unwrap());
+                let change = Change::from_parked(payload)?;
+                let record = DynamoDbRecord::from_parked(&item)?;
+                let work =
+                    |attempt| copy_with(attribute, Message::for_attempt(change, record, attempt));
+                idempotency
+                    .run(key, payload, sandbox.now() + MINUTE, work)
+                    .await?;
+            }
+            Ok::<_, TestError>(())
+        };
+
+        if is_reprocessed_first {
+            reprocess("stream_version").await?;
+        }
+        let mut new = Stream::dynamodb("new", sandbox.clock());
+        new.put("tea", &product(2));
+        let service = idempotency.dynamodb_stream(|change| copy_with("stream_version_2", change));
+        drain(&sandbox, &mut new, &service).await;
+        if !is_reprocessed_first {
+            reprocess("stream_version_2").await?;
+        }
 
         let tea = &scan(&sandbox, "products").await?[1];
         assert_eq!(tea["version"], number(copied));

@@ -1,10 +1,13 @@
-//! The snippets of `docs/cost.md#lower-the-cost`, and its numbers of requests.
+//! The snippets of `docs/cost.md`, and its numbers of requests and of concurrent messages.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use lambda_idempotency::{Claim, Error, HandlerError, Message, Outcome, SqsService, Transaction};
 use lambda_idempotency_testing::{Sandbox, sqs};
 use serde_json::{Value, json};
+use tokio::sync::Barrier;
 
 async fn save(message: Message<Value>) -> Result<Transaction, HandlerError> {
     Ok(Transaction::new().put("payments", &message.body))
@@ -71,5 +74,37 @@ async fn a_cached_duplicate_needs_no_request() -> Result<(), Error> {
     let again = sandbox.deliver(&service, [&message]).await;
     again.assert_all(Outcome::Duplicate);
     assert_eq!(again.requests(), []);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_larger_batch_runs_more_messages_at_once_only_with_concurrency() -> Result<(), Error> {
+    for (concurrency, expected) in [(None, 10), (Some(50), 50)] {
+        let sandbox = start().await;
+        let running = Arc::new(AtomicUsize::new(0));
+        let most = Arc::new(AtomicUsize::new(0));
+        // Each handler waits until as many run as the page promises.
+        let shared = (running, most.clone(), Arc::new(Barrier::new(expected)));
+        let mut service = sandbox.idempotency().build()?.sqs(move |message| {
+            let (running, most, others) = shared.clone();
+            async move {
+                most.fetch_max(
+                    running.fetch_add(1, Ordering::Relaxed) + 1,
+                    Ordering::Relaxed,
+                );
+                others.wait().await;
+                running.fetch_sub(1, Ordering::Relaxed);
+                save(message).await
+            }
+        });
+        if let Some(concurrency) = concurrency {
+            service = service.concurrency(concurrency);
+        }
+        let message = |number| sqs::json(&json!({ "payment_id": format!("p-{number}") }));
+        let messages: Vec<_> = (0..100).map(message).collect();
+        let deliveries = sandbox.deliver(&service, &messages).await;
+        deliveries.assert_all(Outcome::Completed);
+        assert_eq!(most.load(Ordering::Relaxed), expected);
+    }
     Ok(())
 }

@@ -11,12 +11,12 @@ use lambda_idempotency::{
     Error, Handler, HandlerError, Idempotency, IdempotencyBuilder, Key, Message, Outbox, Outcome,
     OutgoingMessage, Snapshot, SqsService, Transaction, Update,
 };
-use lambda_idempotency_testing::{Calls, Queue, Sandbox, SqsMessage, TestError, sqs};
+use lambda_idempotency_testing::{Calls, Queue, Request, Sandbox, SqsMessage, TestError, sqs};
 use lambda_runtime::run;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::support::DAY;
+use crate::support::{DAY, MINUTE, number, text};
 
 #[derive(Deserialize, Serialize)]
 struct Order {
@@ -139,6 +139,49 @@ async fn a_copy_on_day_55_is_a_duplicate() -> Result<(), TestError> {
         sandbox.advance(55 * DAY);
     }
     assert_eq!(sandbox.items::<Value>("shipments").await?[0]["parcels"], 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_held_row_sends_the_messages_that_an_operator_leaves_in_it() -> Result<(), TestError> {
+    let sandbox = start().await?;
+    let outbox = sandbox.outbox().queue("shipping", URL);
+    let idempotency = sandbox.idempotency().outbox(outbox).build()?;
+    let service = idempotency.sqs(async |_: Message<Value>| {
+        Ok(Transaction::new()
+            .send("shipping", "processed")
+            .send("shipping", "missing"))
+    });
+    sandbox.crash_after(Request::Commit);
+    let delivered = sandbox.deliver(&service, [&sqs::json(&1)]).await;
+    assert!(delivered.has_crashed());
+
+    sandbox.advance(14 * DAY + 2 * MINUTE);
+    let sweep = async || sandbox.outbox().sweep(sandbox.now() + MINUTE).await;
+    let error = sweep().await.unwrap_err().to_string();
+    let row = sandbox
+        .items::<Value>(Sandbox::OUTBOX_TABLE)
+        .await?
+        .remove(0);
+    let id = row["id"].as_str().unwrap();
+    assert!(
+        error.contains(&format!("are held, such as {id:?}")),
+        "{error}"
+    );
+    assert!(sandbox.sent_to(URL).is_empty());
+
+    let update = sandbox.client().update_item();
+    update
+        .table_name(Sandbox::OUTBOX_TABLE)
+        .key("id", text(id))
+        .update_expression("REMOVE messages.#processed SET due = :now")
+        .expression_attribute_names("#processed", "00")
+        .expression_attribute_values(":now", number(sandbox.clock().millis()))
+        .send()
+        .await?;
+    sandbox.advance(MINUTE);
+    assert_eq!(sweep().await?, 1);
+    assert_eq!(sandbox.sent::<String>(URL)?, ["missing"]);
     Ok(())
 }
 

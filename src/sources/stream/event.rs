@@ -59,10 +59,7 @@ impl Names {
     pub(super) fn members<'a>(&self, event: Raw<'a>) -> Result<Members<'a>, Error> {
         let Some(members) = Members::parse(event) else {
             return Err(if event.get().starts_with('[') {
-                self.refuse(
-                    "it is an array, as EventBridge Pipes sends it. Replace the pipe with an event source \
-                     mapping of the function",
-                )
+                self.refuse("it is an array, as EventBridge Pipes sends it")
             } else {
                 self.refuse("it is not a JSON object")
             });

@@ -171,7 +171,8 @@ impl<B> StreamService<B, KafkaRecord> {
     /// - The value applies to every self-managed cluster that this service reads, so read only one.
     /// - A mapping for Amazon MSK identifies the cluster by its ARN and ignores this value, so it
     ///   produces different keys even for the same cluster. Switch between the two kinds of mapping
-    ///   only when the function has caught up, and keep the same Kafka consumer group.
+    ///   only after you have stopped the producers and the function has caught up, and keep the
+    ///   same Kafka consumer group: see `docs/changing.md#change-the-key-or-the-consumer`.
     #[must_use]
     #[doc(alias = "cluster")]
     pub fn original_servers(mut self, servers: impl Into<String>) -> Self {

@@ -63,7 +63,8 @@ const READER: Reader<KinesisRecord> = Reader {
 
 const AGGREGATES: &str = "the stream has aggregates of the Kinesis Producer Library, which sends \
     some records again after a reshard. With the default key, those records take effect twice. \
-    Take the key from the body with `.key_by(…)`, and add `park_permanent`. \
+    Take the key from the body with `.key_by(…)`, and add `park_permanent`. If the function is already \
+    deployed, first follow docs/changing.md#change-the-key-or-the-consumer. \
     More: docs/streams.md#choose-a-key";
 
 const HOLDS_TABLE_CHANGES: &str = "the stream holds the changes of a DynamoDB table, so nothing was run: \
@@ -110,8 +111,10 @@ impl Idempotency {
     ///
     /// With enhanced fan-out, Lambda can unpack an aggregate itself, and all parts then have the
     /// same sequence number. Without `key_by`, such parts fail, and identical parts can be mistaken
-    /// for duplicates. Turn enhanced fan-out on or off only when the function has caught up with
-    /// the stream. Otherwise completed or parked records that are delivered again may run.
+    /// for duplicates. Turn enhanced fan-out on or off only after you have stopped the
+    /// producers and the function has caught up: see
+    /// `docs/changing.md#change-the-key-or-the-consumer`. Otherwise completed or parked records
+    /// that are delivered again may run.
     pub fn kinesis<B, H>(&self, handler: H) -> StreamService<B, KinesisRecord>
     where
         B: for<'de> Deserialize<'de> + Send + 'static,

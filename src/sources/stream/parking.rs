@@ -51,18 +51,16 @@ const MAX_REASON_CHARS: usize = 2_000;
 const UNKNOWN_KEY: &str = "its key or fingerprint is unknown, so run it within the retention; after that, first make sure \
                            that no other sending of it took effect";
 
-const OTHER_WAS_PARKED: &str = "another payload under this key was parked, and both have one `redrive_key`; run the right one, or \
-     delete this item if that one was run";
+const OTHER_WAS_PARKED: &str = "another payload under this key was parked, and both have one `redrive_key`, so only the \
+     one that is reprocessed first takes effect. More: docs/parking.md#special-cases-with-key_by";
 
-const OTHER_WAS_COMPLETED: &str = "another payload under this key has taken effect, so this item has no `redrive_key`. If only a \
-     timestamp or trace id differs, delete this item, and leave that field out of the comparison. If this is a \
-     correction, undo the first payload before you send this one with a new key. More: \
-     docs/parking.md#special-cases-with-key_by";
+const OTHER_WAS_COMPLETED: &str = "another payload under this key has taken effect, so this item has no `redrive_key`. Do not \
+     just resend it with a new key, because it would be applied on top of that payload. \
+     More: docs/parking.md#special-cases-with-key_by";
 
-const OTHER_MAY_HAVE_CALLED: &str = "another payload under this key may have taken effect, in whole or in part; redrive that one only \
-     if it has a parked item, because a completed one would take effect again. Only if this one differs in what counts, wait until that one is completed or parked, because its \
-     retries can still commit; then look at the provider and undo what it has done, if anything, delete every item with the key's `redrive_key`, \
-     and send this one with a new key, once: its other sendings are parked as items of their own";
+const OTHER_MAY_HAVE_CALLED: &str = "another payload under this key may have taken effect, in whole or in part, and its \
+     retries may still commit. Do not just reprocess or resend either payload, because that can repeat work. \
+     More: docs/parking.md#if-another-payload-under-this-key-may-have-taken-effect";
 
 /// Everything that is needed to park one stream record, in case it cannot be processed.
 pub(super) struct ParkingContext {

@@ -54,9 +54,9 @@ pub(super) type FindLane<S> = dyn Fn(&S) -> Result<Lane, Error> + Send + Sync;
 /// records, or with up to three if you use both `key_by` and parking. For details, see
 /// `docs/streams.md`.
 ///
-/// Some poison messages (stream records that can never succeed) do not fail the invocation. They
-/// are [parked](Self::park_permanent), or else saved and skipped with an `ERROR`: see
-/// `docs/streams.md#if-a-stream-record-fails`.
+/// A poison record (a stream record that can never succeed) blocks its shard, unless it is
+/// [parked](Self::park_permanent). Without parking, only two kinds are saved and skipped with an
+/// `ERROR`: see `docs/streams.md#if-a-stream-record-fails`.
 pub struct StreamService<B, S> {
     processor: Processor<StreamAdapter<B, S>>,
     concurrency: usize,
@@ -115,7 +115,8 @@ impl<B, S> StreamService<B, S> {
     /// own id, which covers Lambda's retries but not a producer that sends the same data twice.
     ///
     /// Your function returns an id as a `String` or an `Option<String>`. If it returns `None` or a
-    /// blank string, the stream record fails.
+    /// blank string, the stream record fails. Before you add or change this key in a deployed
+    /// function, follow `docs/changing.md#change-the-key-or-the-consumer`.
     ///
     /// The id must identify one event, not an item that changes. If a completed key is reused, the
     /// crate compares the fields that your handler's type reads. A record that differs is
@@ -307,7 +308,7 @@ impl<B, S> StreamService<B, S> {
         self
     }
 
-    /// Moves poison messages (stream records that can never succeed) into this DynamoDB table, so
+    /// Moves poison records (stream records that can never succeed) into this DynamoDB table, so
     /// that they do not block their shard. The table's partition key is the string `id`. By
     /// default, nothing is parked.
     ///
@@ -473,7 +474,8 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             return wrong(
                 "several stream records have the same sequence number, because Lambda has \
                 split an aggregate for enhanced fan-out. Nothing was run, since all but one would \
-                be lost as duplicates. Take the key from the body with `key_by`, and add `park_permanent`. \
+                be lost as duplicates. Take the key from the body with `key_by`, and add `park_permanent` \
+                in the same deployment, because only with parking does the crate look up the old keys. \
                 More: docs/streams.md#choose-a-key"
                     .to_owned(),
             );
@@ -502,7 +504,8 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
                     "this stream belongs to the table {table:?}, which also holds {content}, so \
                      each write of the crate would invoke the function again, without end. Use a \
                      separate table for them, and give it a different name even if it is in \
-                     another account or Region"
+                     another account or Region. If the table already has idempotency records, first \
+                     follow docs/changing.md#change-the-key-or-the-consumer"
                 ));
             }
         }

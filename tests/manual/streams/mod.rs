@@ -5,14 +5,17 @@ mod expiry;
 mod given_up;
 mod keys;
 mod mappings;
+mod poison;
 mod replaced_mapping;
 
-use lambda_idempotency::stream::{Change, Changed, KafkaRecord};
+use lambda_idempotency::stream::{Change, Changed, DynamoDbRecord, KafkaRecord};
 use lambda_idempotency::stream::{KinesisRecord, StreamService};
 use lambda_idempotency::{Error, HandlerError, IdempotencyBuilder, Message, Transaction, Update};
 use lambda_idempotency_testing::{Sandbox, Stream, TestError};
 use serde::Deserialize;
 use serde_json::{Value, json};
+
+use crate::support::MINUTE;
 
 #[derive(Deserialize)]
 struct Sale {
@@ -220,5 +223,67 @@ async fn a_tombstone_is_none() -> Result<(), TestError> {
         .original_servers("b-1:9092,b-2:9092");
     drain(&sandbox, stream, &service).await;
     assert_eq!(revenue(&sandbox).await?, 40);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_new_key_is_safe_only_after_the_producers_have_stopped() -> Result<(), TestError> {
+    for (have_stopped, expected) in [(true, 42), (false, 44)] {
+        let sandbox = sandbox().await?;
+        let idempotency = sandbox.idempotency().build()?;
+        let service = || idempotency.kinesis(count).park_permanent("parked");
+        let old = service().key_by(|sale: &Sale| sale.sale_id.clone());
+        let new = service().key_by(|sale: &Sale| format!("{}/{}", sale.shop, sale.sale_id));
+        let mut stream = Stream::kinesis("sales", sandbox.clock());
+        stream.put("north", &sale("s-1", 40));
+        crate::support::drain(&sandbox, &mut stream, &old).await;
+
+        // The function has caught up. If a producer still writes, the old code can commit one more
+        // batch, whose retry reaches the new code.
+        stream.put("north", &sale("s-2", 2));
+        if !have_stopped {
+            drain(&sandbox, stream.clone(), &old).await;
+        }
+        drain(&sandbox, stream, &new).await;
+        assert_eq!(revenue(&sandbox).await?, expected);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_recomputed_total_already_includes_the_parked_changes() -> Result<(), TestError> {
+    for (deletes_the_item, expected) in [(true, 42), (false, 82)] {
+        let sandbox = sandbox().await?;
+        let idempotency = sandbox.idempotency().build()?;
+        let mut old = Stream::dynamodb("old", sandbox.clock());
+        old.put("s-1", &sale("s-1", 40));
+        let broken = async |_: Changed<Sale>| Err::<(), _>(HandlerError::permanent("a bug"));
+        let broken = idempotency.dynamodb_stream(broken).park_permanent("parked");
+        drain(&sandbox, old, &broken).await;
+
+        let recomputed = json!({ "shop": "north", "revenue": 40 });
+        sandbox.seed("totals", [recomputed]).await?;
+        let mut new = Stream::dynamodb("new", sandbox.clock());
+        new.put("s-2", &sale("s-2", 2));
+        drain(&sandbox, new, &idempotency.dynamodb_stream(follow)).await;
+
+        if !deletes_the_item {
+            let item = sandbox.items::<Value>("parked").await?.remove(0);
+            let [key, payload] =
+                ["redrive_key", "payload"].map(|name| item[name].as_str().unwrap());
+            let change = Change::from_parked(payload)?;
+            let work = |attempt| {
+                follow(Message::for_attempt(
+                    change,
+                    DynamoDbRecord::default(),
+                    attempt,
+                ))
+            };
+            idempotency
+                .run(key, payload, sandbox.now() + MINUTE, work)
+                .await?;
+        }
+        assert_eq!(revenue(&sandbox).await?, expected);
+    }
     Ok(())
 }
