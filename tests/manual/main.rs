@@ -44,6 +44,7 @@ mod handlers;
 mod how_it_works;
 mod http;
 mod imports;
+mod in_use;
 mod keys;
 mod logs;
 mod operating;
