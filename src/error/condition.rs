@@ -10,6 +10,7 @@ pub(crate) enum ConditionError {
     NoAlternative {
         writes: String,
         alternative: Option<u32>,
+        remedies: Remedies,
     },
     /// The opposite conditions of an alternative still fail after the last restart (G6).
     ItemKeepsChanging {
@@ -28,8 +29,18 @@ pub(crate) struct DoubtfulWrite {
     pub(crate) doubt: Doubt,
     pub(crate) name: String,
     pub(crate) is_put_if_newer: bool,
-    /// Whether an `or_else` could be added that only this write's condition leads to.
-    pub(crate) may_get_or_else: bool,
+    pub(crate) remedies: Remedies,
+}
+
+/// What the handler could safely add to its transaction. An error offers nothing else.
+#[derive(Clone, Copy)]
+pub(crate) struct Remedies {
+    /// An `or_else` that only one condition leads to.
+    pub(crate) or_else: bool,
+    /// An empty `if_stale` that only one version guard leads to.
+    pub(crate) if_stale: bool,
+    /// An optimistic lock, such as that of a `Snapshot`.
+    pub(crate) lock: bool,
 }
 
 /// Why a false condition does not mean what its author intends. The message then fails: it is not
@@ -90,6 +101,7 @@ impl fmt::Display for ConditionError {
             Self::NoAlternative {
                 writes,
                 alternative,
+                remedies,
             } => {
                 write!(f, "the condition of {writes} ")?;
                 match alternative {
@@ -99,11 +111,22 @@ impl fmt::Display for ConditionError {
                     )?,
                     None => f.write_str("failed and the handler gave no alternative")?,
                 }
-                f.write_str(
-                    "; nothing was written. If that is an ordinary case, say with `or_else` what to write \
-                     instead. If the condition is an optimistic lock, mark it with `rerun_if_condition_fails`. \
-                     More: docs/outcomes.md#condition",
-                )
+                f.write_str("; nothing was written. ")?;
+                if remedies.or_else {
+                    f.write_str(
+                        "If no message should wait for this condition, say with `or_else` what to write instead. ",
+                    )?;
+                } else if remedies.lock {
+                    f.write_str(
+                        "If that is an ordinary case, read the items with a `Snapshot`, and decide in the handler. ",
+                    )?;
+                }
+                if remedies.lock {
+                    f.write_str(
+                        "If the condition is an optimistic lock, mark it with `rerun_if_condition_fails`. ",
+                    )?;
+                }
+                f.write_str("More: docs/outcomes.md#condition")
             }
             Self::ItemKeepsChanging { writes, restarts } => write!(
                 f,
@@ -150,18 +173,18 @@ impl fmt::Display for DoubtfulWrite {
                      sorts strings byte by byte, which does not order \"9\" and \"10\", or times in two \
                      formats or zones"
                 ),
-                "Store the version as a number, in a new attribute",
+                "Store the version as a number, in a new attribute, which each stored item must get first",
             ),
             Doubt::NoItem => (
                 format!("the version guard of {write} failed only because the item does not exist"),
-                "To create the item, begin the guard with `attribute_not_exists(version) OR`",
+                "If the message may create the item, begin the guard with `attribute_not_exists(version) OR`, \
+                 but only for the first version if the guard expects the previous one",
             ),
             Doubt::NoVersion => (
                 format!(
                     "the version guard of {write} failed, but the stored version is missing or NULL"
                 ),
-                "Give the item a version. Or remove a NULL from the item, and let the guard accept a \
-                 missing version, as in `attribute_not_exists(version) OR …`",
+                "Give the item the version of its last applied message",
             ),
             Doubt::Early => (
                 format!(
@@ -179,27 +202,35 @@ impl fmt::Display for DoubtfulWrite {
             ),
             Doubt::Tie => (
                 format!("the item of {write} already has this version, but with other contents"),
-                "Use a finer version, so that no two changes have the same one. If any of the tied \
-                 messages will do, add `.if_stale(Transaction::new())`, which keeps the stored item and \
-                 drops this message",
+                "Have the producer give each change a version that is higher than the one before",
             ),
             Doubt::OtherGuardHolds => (
                 format!("{write} is outdated, but the version guard of another write holds"),
-                "Commit independent items separately, each in a `run` call or a message of its \
-                 own. If one outdated item makes the whole message outdated, add \
-                 `.if_stale(Transaction::new())`",
+                "If the items are independent, they must be committed separately. If one outdated item \
+                 always makes the whole message outdated, add `.if_stale(Transaction::new())`",
             ),
         };
-        let may_be_meant = matches!(doubt, Doubt::NoItem | Doubt::NoVersion | Doubt::OtherPart);
-        let or_else = if may_be_meant && !self.is_put_if_newer && self.may_get_or_else {
-            ". To drop the message whenever this condition is false, replace `stale_if_condition_fails` \
-             with `.or_else(Transaction::new())`"
-        } else {
-            ""
+        let way_to_drop = match doubt {
+            Doubt::NoItem | Doubt::NoVersion | Doubt::OtherPart
+                if self.remedies.or_else && !self.is_put_if_newer =>
+            {
+                ". To drop the message whenever this condition is false, replace `stale_if_condition_fails` \
+                 with `.or_else(Transaction::new())`"
+            }
+            Doubt::Tie if self.remedies.if_stale => {
+                ". If any of the tied messages will do, and no message has a second guard, add \
+                 `.if_stale(Transaction::new())`, which keeps the stored item and drops this message"
+            }
+            _ => "",
+        };
+        let section = match doubt {
+            Doubt::OtherOrder | Doubt::NoVersion => "docs/effects.md#add-a-guard-to-existing-items",
+            Doubt::OtherGuardHolds => "docs/versions.md#if-a-message-has-several-guards",
+            _ => "docs/outcomes.md#condition",
         };
         write!(
             f,
-            "{problem}; nothing was written. {advice}{or_else}. More: docs/outcomes.md#condition"
+            "{problem}; nothing was written. {advice}{way_to_drop}. More: {section}"
         )
     }
 }

@@ -116,15 +116,13 @@ impl fmt::Display for Mistake {
             ),
             Self::Unreadable(Unreadable(fault)) => write!(
                 f,
-                "your type could not read the saved item again: {fault}. Give a field that can be \
-                 missing `#[serde(default)]`. If the item has a field under its `alias`, give the \
-                 old name a field of its own, and move the value in your handler. {MORE}"
+                "your type could not read the saved item again: {fault}. Usually the item would lack a \
+                 field that has no default, or have a field under both its name and its `alias`. {MORE}"
             ),
             Self::ReadsDifferently(name) => write!(
                 f,
                 "the attribute {name:?} would not read back as you have saved it, usually because \
-                 your type converts old items as it reads them. Read the item as it is stored, and \
-                 convert it in your handler. {MORE}"
+                 your type converts old items as it reads them. {MORE}"
             ),
             Self::TooManyInType(count) => write!(
                 f,

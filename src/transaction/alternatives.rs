@@ -26,7 +26,7 @@ impl<R> Transaction<R> {
     /// commits the first one whose conditions hold. It does so no matter which condition of this
     /// transaction has failed.
     ///
-    /// An alternative can write the item whose condition has failed, for example to create or reset
+    /// An alternative can write the item whose condition has failed, for example to create
     /// it. If that put, update or delete has no condition, it is committed only while each
     /// condition that has failed on its item is still false. If another writer makes one true in
     /// between, the crate starts again with this transaction, without running the handler. After
@@ -47,8 +47,9 @@ impl<R> Transaction<R> {
     }
 
     /// Adds a transaction that is committed instead if a version guard fails, either in this
-    /// transaction or in one of its alternatives. Use it to undo a call that the handler has
-    /// already made, for example with a request for a refund.
+    /// transaction or in one of its alternatives. Use it to undo the call of a step that sends its
+    /// downstream key, for example with a request for a refund: see
+    /// `docs/steps.md#if-your-commit-fails-after-the-call`.
     ///
     /// ```
     /// use lambda_idempotency::Transaction;
@@ -65,9 +66,9 @@ impl<R> Transaction<R> {
     /// If `instead` is committed, the message ends with the reason `alternative`, not `stale`.
     ///
     /// `instead` is also committed in two cases that would otherwise fail the message: if the item
-    /// has the same version with different contents, and if one guard fails while another holds. To
-    /// drop such a message, pass `Transaction::new()`. If a guard is false but the stored item
-    /// proves nothing, the message still fails: see
+    /// has the same version with different contents, and if one guard fails while another holds. With
+    /// several guards, `Transaction::new()` therefore drops the writes that are not outdated, too. If
+    /// a guard is false but the stored item proves nothing, the message still fails: see
     /// `docs/outcomes.md#if-a-version-guard-proves-nothing`.
     ///
     /// Call this method only once, on the outermost transaction, and after any `or_else`.

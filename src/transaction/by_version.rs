@@ -39,7 +39,8 @@ impl Prepared {
              repeat the other writes and messages. Guard a put or an update that stores the new version"
         } else {
             "every duplicate would be applied again, because the transaction has no version guard. \
-             Use `put_if_newer`, or mark your version check with `stale_if_condition_fails`"
+             Use `put_if_newer`, or mark your version check with `stale_if_condition_fails`. If your table \
+             has items already, first follow docs/effects.md#add-a-guard-to-existing-items"
         })
     }
 

@@ -29,7 +29,8 @@ impl Write {
                 return Err(format!(
                     "the version attribute {version:?} of the item for the table {table:?} is a date that \
                      does not begin with its year, so a newer one can sort before an older one. Store \
-                     the time as a number, in a new attribute. More: docs/effects.md#choose-a-version"
+                     the time as a number, in a new attribute, which each stored item must get first. \
+                     More: docs/effects.md#add-a-guard-to-existing-items"
                 ));
             }
             Some(AttributeValue::S(ours)) => is_older_than(ours, &mut values),
@@ -41,8 +42,8 @@ impl Write {
             }
             None => {
                 return Err(format!(
-                    "the item for the table {table:?} has no version attribute {version:?}; add it, or \
-                     use `put`"
+                    "the item for the table {table:?} has no version attribute {version:?}, so versions \
+                     can't be compared. More: docs/effects.md#use-a-version-guard"
                 ));
             }
         };

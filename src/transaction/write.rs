@@ -208,7 +208,9 @@ impl Write {
     /// `docs/versions.md#write-your-own-guard` has the rules, and says what counts as a version.
     ///
     /// Begin the condition with `attribute_not_exists(version) OR`, so that the first message can
-    /// create the item.
+    /// create the item. If the guard expects the previous version, do that only for the first
+    /// version. If your table has items already, follow
+    /// `docs/effects.md#add-a-guard-to-existing-items`.
     ///
     /// # Edge cases
     ///

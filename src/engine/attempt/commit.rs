@@ -249,19 +249,17 @@ impl Driver<'_> {
         let reply = CommitReply::ConditionFailed(decides);
         let next = self.machine.on_commit(reply, may_land);
         if !matches!(next, Next::Commit(_)) {
+            let is_only_one = self.commit.write_sets.is_only_one();
+            let remedies = errors::remedies(&request.writes, self.machine.mode(), is_only_one);
             let error = match (doubt, &self.findings.lost_race) {
-                (Some((at, doubt)), _) => {
-                    let may_add_or_else = self.machine.mode() != Mode::ByVersion
-                        && self.commit.write_sets.is_only_one();
-                    doubts::error(doubt, at, &request.writes, may_add_or_else)
-                }
+                (Some((at, doubt)), _) => doubts::error(doubt, at, &request.writes, remedies),
                 (None, Some(lost)) => lost.error(),
                 (None, None) if is_out_of_restarts => {
                     errors::item_keeps_changing(failed, &request.writes)
                 }
                 (None, None) => {
                     let write_set = self.commit.write_sets.current();
-                    errors::condition_failed(failed, &request.writes, write_set)
+                    errors::condition_failed(failed, &request.writes, write_set, remedies)
                 }
             };
             self.findings.cause.keep(error);

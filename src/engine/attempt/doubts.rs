@@ -3,7 +3,7 @@
 //! The store judges each failed write by its item. This module adds what depends on the whole
 //! transaction.
 
-use crate::error::{ConditionError, Doubt, DoubtfulWrite, Error};
+use crate::error::{ConditionError, Doubt, DoubtfulWrite, Error, Remedies};
 use crate::transaction::write::{Write, describe_write};
 
 /// Returns the doubt that fails the message, with the position of its write. `doubts` are those of
@@ -35,22 +35,13 @@ pub(super) fn deciding(
     doubts.into_iter().min_by_key(lasts)
 }
 
-/// Returns the error for a doubt about the write at `position`. `may_add_or_else` says whether the
-/// mode allows alternatives, and the transaction has none.
-pub(super) fn error(
-    doubt: Doubt,
-    position: usize,
-    writes: &[Write],
-    may_add_or_else: bool,
-) -> Error {
-    let write = writes.get(position);
-    // An `or_else` would also be committed for the failed condition of any other write.
-    let is_only_condition = writes.iter().filter(|write| write.has_condition()).count() == 1;
+/// Returns the error for a doubt about the write at `position`.
+pub(super) fn error(doubt: Doubt, position: usize, writes: &[Write], remedies: Remedies) -> Error {
     let doubtful = DoubtfulWrite {
         doubt,
         name: describe_write(position, writes),
-        is_put_if_newer: write.is_some_and(Write::is_put_if_newer),
-        may_get_or_else: write.is_some() && is_only_condition && may_add_or_else,
+        is_put_if_newer: writes.get(position).is_some_and(Write::is_put_if_newer),
+        remedies,
     };
     ConditionError::Doubtful(doubtful).into()
 }

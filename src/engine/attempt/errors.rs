@@ -7,7 +7,7 @@ use std::error::Error as StdError;
 
 use super::write_sets::MAX_RESTARTS;
 use crate::engine::CommittedWrites;
-use crate::error::{ConditionError, Error, ErrorKind};
+use crate::error::{ConditionError, Error, ErrorKind, Remedies};
 use crate::protocol::machine::Mode;
 use crate::store::StoreError;
 use crate::transaction::write::{describe_write, describe_writes};
@@ -75,10 +75,28 @@ pub(crate) fn store_failed(text: &str, error: StoreError) -> Error {
     Error::new(ErrorKind::Store, text).with_source(error)
 }
 
+/// Returns what an error about a failed condition of `writes` may offer. `is_only_write_set` says that
+/// the transaction has no alternatives.
+pub(super) fn remedies(writes: &[Write], mode: Mode, is_only_write_set: bool) -> Remedies {
+    // An alternative would also be committed for the failed condition or guard of any other write.
+    let conditions = writes.iter().filter(|write| write.has_condition()).count();
+    let guards = writes
+        .iter()
+        .filter(|write| write.is_version_guard())
+        .count();
+    let is_by_version = mode == Mode::ByVersion;
+    Remedies {
+        or_else: conditions == 1 && is_only_write_set && !is_by_version,
+        if_stale: guards == 1,
+        lock: !is_by_version,
+    }
+}
+
 pub(super) fn condition_failed(
     failed: &[usize],
     writes: &[Write],
     write_set: CommittedWrites,
+    remedies: Remedies,
 ) -> Error {
     let alternative = match write_set {
         CommittedWrites::Alternative(number) => Some(number),
@@ -88,6 +106,7 @@ pub(super) fn condition_failed(
     ConditionError::NoAlternative {
         writes,
         alternative,
+        remedies,
     }
     .into()
 }

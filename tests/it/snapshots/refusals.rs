@@ -211,19 +211,17 @@ async fn an_alias_does_not_leave_both_names_in_the_item() {
     let changed = Account { balance: 105 };
     let error = refusal(snapshot.save(&changed));
     assert!(error.contains("duplicate field `balance`"), "{error}");
-    assert!(error.contains("a field of its own"), "{error}");
+    assert!(error.contains("#if-a-save-is-refused"), "{error}");
 
     #[derive(Deserialize, Serialize)]
     struct Advised {
-        #[serde(default)]
+        #[serde(rename = "amount")]
         balance: u64,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        amount: Option<u64>,
     }
     let (mut account, snapshot) = subject.read::<Advised>().await;
-    account.balance = account.amount.take().unwrap_or(account.balance) + 5;
+    account.balance += 5;
     assert!(subject.commit(snapshot.save(&account)).await);
-    let expected = item(json!({ "balance": 105, "ttl": 99 }));
+    let expected = item(json!({ "amount": 105, "ttl": 99 }));
     assert_eq!(subject.stored().await, Some(expected));
 }
 
@@ -253,7 +251,7 @@ async fn a_new_amount_is_not_stored_under_the_old_schema_number() {
     price.amount = "599".to_owned();
     let error = refusal(snapshot.save(&price));
     assert!(error.contains("\"amount\" would not read back"), "{error}");
-    assert!(error.contains("convert it in your handler"), "{error}");
+    assert!(error.contains("#if-a-save-is-refused"), "{error}");
 
     let (_, snapshot) = subject.read().await;
     let Price { schema, amount } = price;

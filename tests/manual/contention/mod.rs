@@ -2,6 +2,7 @@
 
 pub mod decisions;
 mod renaming;
+mod shared_item;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -10,6 +10,7 @@ use lambda_idempotency_testing::{Queue, Sandbox, TestError, sqs};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::in_use::{Rollout, in_use};
 use crate::support::text;
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Serialize)]
@@ -22,7 +23,7 @@ enum Kind {
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
 struct Change {
-    order_id: String,
+    id: String,
     version: u64,
     kind: Kind,
     quantity: Option<u32>,
@@ -45,7 +46,7 @@ struct Order {
 async fn apply(client: Client, message: Message<Change>) -> Result<Transaction, HandlerError> {
     let change = message.body;
     let get = client.get_item().table_name("orders");
-    let get = get.key("order_id", text(&change.order_id));
+    let get = get.key("id", text(&change.id));
     let (order, snapshot) = Snapshot::<Order>::read(get).await?;
     let mut order = order.unwrap_or_default();
     let mut raise_version = |attribute: &str| {
@@ -73,7 +74,7 @@ async fn apply(client: Client, message: Message<Change>) -> Result<Transaction, 
 async fn apply_with_a_guard(message: Message<Change>) -> Result<Transaction, HandlerError> {
     let change = message.body;
     let order = Update::of("orders")
-        .key("order_id", change.order_id)
+        .key("id", change.id)
         .set("version = :version")
         .when("attribute_not_exists(version) OR version < :version")
         .value(":version", change.version);
@@ -86,7 +87,7 @@ async fn apply_with_a_guard(message: Message<Change>) -> Result<Transaction, Han
 
 fn change(version: u64, kind: Kind, quantity: Option<u32>, address: Option<&str>) -> Change {
     Change {
-        order_id: "o-1".to_owned(),
+        id: "o-1".to_owned(),
         version,
         kind,
         quantity,
@@ -110,13 +111,16 @@ fn deletion(version: u64) -> Change {
     change(version, Kind::Deletion, None, None)
 }
 
-async fn start() -> Result<(Sandbox, SqsService<Change>), TestError> {
-    let tables = Sandbox::builder().table("orders", ["order_id"]);
-    let sandbox = tables.start().await?;
+fn service(sandbox: &Sandbox) -> Result<SqsService<Change>, TestError> {
     let (client, idempotency) = (sandbox.client(), sandbox.idempotency().build()?);
     let service = idempotency.sqs(move |message| apply(client.clone(), message));
-    let key = Key::parts([Key::body("/order_id")?, Key::body("/version")?]);
-    Ok((sandbox, service.key(key)))
+    Ok(service.key(Key::parts([Key::body("/id")?, Key::body("/version")?])))
+}
+
+async fn start() -> Result<(Sandbox, SqsService<Change>), TestError> {
+    let sandbox = Sandbox::builder().table("orders", ["id"]).start().await?;
+    let service = service(&sandbox)?;
+    Ok((sandbox, service))
 }
 
 async fn deliver_in_turn(sandbox: &Sandbox, service: &SqsService<Change>, changes: &[Change]) {
@@ -159,13 +163,13 @@ async fn assert_in_every_order(
     let permutations = permutations(changes);
     let count = permutations.len();
     for (number, mut arrivals) in permutations.into_iter().enumerate() {
-        let order_id = format!("o-{number}");
+        let id = format!("o-{number}");
         if let Some(mut old) = old.clone() {
-            old["order_id"] = json!(order_id);
+            old["id"] = json!(id);
             sandbox.seed("orders", [old]).await?;
         }
         for change in &mut arrivals {
-            change.order_id.clone_from(&order_id);
+            change.id.clone_from(&id);
         }
         deliver_in_turn(&sandbox, &service, &arrivals).await;
     }
@@ -249,6 +253,25 @@ async fn three_invocations_at_once_keep_the_newest_value_of_each_attribute() -> 
     Ok(())
 }
 
+#[tokio::test]
+async fn a_version_for_each_attribute_is_right_in_use_once_the_old_function_has_stopped()
+-> Result<(), TestError> {
+    let changes = [quantity(1, 1), quantity(2, 5), address(3, "Oslo")];
+    let bodies = changes.map(|change| json!(change));
+    let old = async |sandbox: &Sandbox| Ok(sandbox.idempotency().build()?.sqs(apply_with_a_guard));
+    let deploy = async |sandbox: &Sandbox| service(sandbox);
+    let is_right = async |sandbox: &Sandbox, dead_letters| {
+        let order = sandbox.items::<Order>("orders").await?.remove(0);
+        // The old function's version still drops the changes that it has overtaken.
+        let has_quantity = order.quantity == Some(5) || order.version == Some(3);
+        Ok(dead_letters == 0 && has_quantity && order.address.as_deref() == Some("Oslo"))
+    };
+    let rollout = Rollout::Stopped;
+    let wrong = in_use(&["orders"], &bodies, old, deploy, rollout, is_right).await?;
+    assert!(wrong.is_empty(), "{wrong:?}");
+    Ok(())
+}
+
 /// The page forbids this: the old function does not raise the versions of the attributes.
 #[tokio::test]
 async fn a_late_change_overwrites_what_the_old_function_still_writes() -> Result<(), TestError> {
@@ -287,7 +310,7 @@ async fn put_if_newer_erases_what_another_program_writes_and_a_snapshot_keeps_it
             Ok(Transaction::new().put_if_newer("orders", &message.body, "version"))
         });
     for (service, stock) in [(with_a_put, Value::Null), (with_a_snapshot, json!(7))] {
-        let stored = json!({ "order_id": "o-1", "quantity": 1, "version": 1, "stock": 7 });
+        let stored = json!({ "id": "o-1", "quantity": 1, "version": 1, "stock": 7 });
         sandbox.seed("orders", [stored]).await?;
         let changes = [whole_state(3, 30, None), whole_state(2, 20, None)];
         deliver_in_turn(&sandbox, &service, &changes).await;

@@ -6,6 +6,7 @@ use lambda_idempotency_testing::{Request, Sandbox, SqsMessage, TestError, sqs};
 use serde_json::{Value, json};
 
 use super::{deliver, save_newest, shop};
+use crate::in_use::{Rollout, in_use};
 use crate::support::MINUTE;
 
 #[tokio::test]
@@ -56,9 +57,9 @@ async fn save_each(
     idempotency: Idempotency,
     message: Message<Vec<Value>>,
 ) -> Result<(), HandlerError> {
-    for (number, reading) in message.body.iter().enumerate() {
+    for (position, reading) in message.body.iter().enumerate() {
         let put = async |_| Ok(Transaction::new().put_if_newer("devices", reading, "version"));
-        let key = message.downstream_key(&format!("reading-{number}"));
+        let key = message.downstream_key(&format!("reading-{position}"));
         idempotency
             .run(key, reading, message.deadline(), put)
             .await?;
@@ -109,6 +110,44 @@ async fn a_reading_in_its_own_run_is_stored_even_after_a_crash() -> Result<(), T
         delivered.assert_all(Outcome::Completed);
         assert_eq!(versions(&sandbox).await?, [5, 6]);
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn with_an_empty_if_stale_a_late_device_drops_a_new_reading() -> Result<(), TestError> {
+    let (sandbox, readings) = two_devices().await?;
+    let save = async |message| Ok(save_together(message).await?.if_stale(Transaction::new()));
+    let service = sandbox.idempotency().build()?.sqs(save);
+    let delivered = sandbox.deliver(&service, [&readings]).await;
+    delivered.assert_all(Outcome::Completed);
+    assert_eq!(versions(&sandbox).await?, [5, 5]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_run_for_each_reading_is_right_in_use() -> Result<(), TestError> {
+    let deploy = async |sandbox: &Sandbox| {
+        let idempotency = sandbox.idempotency().build()?;
+        let runs = idempotency.clone();
+        let service = idempotency.sqs(move |message| save_each(runs.clone(), message));
+        Ok(service.key(Key::message_id()))
+    };
+    let reading = |(id, version)| json!({ "id": id, "version": version });
+    let bodies = [
+        json!([("a", 5), ("b", 5)].map(reading)),
+        json!([("a", 4), ("b", 6)].map(reading)),
+        json!([("b", 3), ("b", 4)].map(reading)),
+    ];
+    let old = async |sandbox: &Sandbox| {
+        let service = sandbox.idempotency().build()?.sqs(save_together);
+        Ok(service.key(Key::message_id()))
+    };
+    let is_right = async |sandbox: &Sandbox, dead_letters| {
+        Ok(dead_letters == 0 && versions(sandbox).await? == [5, 6])
+    };
+    let rollout = Rollout::Overlapping;
+    let wrong = in_use(&["devices"], &bodies, old, deploy, rollout, is_right).await?;
+    assert!(wrong.is_empty(), "{wrong:?}");
     Ok(())
 }
 

@@ -1,9 +1,13 @@
 //! The programs of `docs/effects.md`, and those of other pages that add a call to its orders.
 
 mod attributes;
+mod daily;
+mod existing_items;
+mod final_state;
 mod followers;
 mod guards;
 mod proof;
+mod remedies;
 
 use lambda_idempotency::{
     HandlerError, Key, Message, Outcome, Reason, SqsService, Transaction, Update,

@@ -163,6 +163,28 @@ async fn a_late_string_wins_only_where_the_table_of_versions_says_so() -> Result
 }
 
 #[tokio::test]
+async fn whichever_of_two_counters_in_strings_arrives_second_fails() -> Result<(), TestError> {
+    for (first, second) in [("9", "10"), ("10", "9")] {
+        let end = end_of(version(first), put(version(second))).await?;
+        assert!(end.contains("byte by byte"), "{second}: {end}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_timestamp_in_the_future_makes_later_messages_stale_until_then() -> Result<(), TestError>
+{
+    let future = || version("2062-01-01T00:00:00Z");
+    for (time, end) in [
+        ("2026-01-02T00:00:00Z", "stale"),
+        ("2062-01-02T00:00:00Z", "applied"),
+    ] {
+        assert_eq!(end_of(future(), put(version(time))).await?, end);
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_bare_word_is_refused_and_both_placeholders_work() -> Result<(), TestError> {
     let stored = || json!({ "status": "open", "previous_status": "new" });
     let commit = |update| end_of(stored(), Transaction::new().write(update));
