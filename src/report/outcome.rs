@@ -36,8 +36,8 @@ pub enum Outcome {
     ///
     /// With the reason [`Condition`](Reason::Condition) or
     /// [`PayloadMismatch`](Reason::PayloadMismatch), a stream without parking, or a pipe from a
-    /// stream, has skipped a poison message: a record that can never succeed. That record's work
-    /// has not been done, so set an alarm: see `docs/outcomes.md#skipped`.
+    /// stream, has skipped one of two kinds of poison record, which can never succeed. That record's
+    /// work has not been done, so set an alarm: see `docs/outcomes.md#skipped`.
     Skipped,
     /// The handler ran without an idempotency record, so another delivery would run it again.
     /// Lambda deletes the message. Either the message has no key and you chose

@@ -68,7 +68,8 @@ pub async fn in_use<Old: Send + 'static, New: Send + 'static>(
         }
         let dead_letters = retry(&sandbox, &new, failed).await;
         for message in &messages {
-            sandbox.deliver(&new, [&message.sent_again()]).await;
+            // The copy of a message that still fails is not counted again.
+            let _ = sandbox.deliver(&new, [&message.sent_again()]).await;
         }
         if !is_right(&sandbox, dead_letters).await? {
             wrong.push(case);
