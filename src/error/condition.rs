@@ -177,8 +177,8 @@ impl fmt::Display for DoubtfulWrite {
             ),
             Doubt::NoItem => (
                 format!("the version guard of {write} failed only because the item does not exist"),
-                "If the message may create the item, begin the guard with `attribute_not_exists(version) OR`, \
-                 but only for the first version if the guard expects the previous one",
+                "If the message may create the item, begin the guard with `attribute_not_exists(id) OR`, where \
+                 `id` is the partition key, but only for the first version if the guard expects the previous one",
             ),
             Doubt::NoVersion => (
                 format!(

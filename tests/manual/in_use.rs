@@ -123,7 +123,7 @@ fn cases(messages: usize, rollout: Rollout) -> Vec<Case> {
     cases
 }
 
-fn permutations(items: &[usize]) -> Vec<Vec<usize>> {
+pub fn permutations<T: Clone>(items: &[T]) -> Vec<Vec<T>> {
     if items.is_empty() {
         return vec![Vec::new()];
     }
@@ -132,7 +132,7 @@ fn permutations(items: &[usize]) -> Vec<Vec<usize>> {
         let mut others = items.to_vec();
         let first = others.remove(at);
         for rest in permutations(&others) {
-            all.push([vec![first], rest].concat());
+            all.push([vec![first.clone()], rest].concat());
         }
     }
     all

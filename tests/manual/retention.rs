@@ -70,3 +70,24 @@ async fn a_longer_retention_drops_a_purchase_whose_key_recurs() -> Result<(), Te
     }
     Ok(())
 }
+
+/// `docs/changing.md` lets the old retention pass before a queue keeps its messages longer.
+#[tokio::test]
+async fn a_longer_retention_does_not_cover_a_record_that_exists_already() -> Result<(), TestError> {
+    for (first_retention, after_the_redrive) in [(7, Outcome::Completed), (60, Outcome::Duplicate)]
+    {
+        let sandbox = Sandbox::builder().start().await?;
+        let service = |days| {
+            let idempotency = sandbox.idempotency().retention(Retention::days(days));
+            let idempotency = idempotency.build().unwrap();
+            idempotency.sqs(async |_: Message<u32>| Ok::<_, HandlerError>(()))
+        };
+        let message = sqs::json(&1);
+        let delivered = sandbox.deliver(&service(first_retention), [&message]).await;
+        delivered.assert_all(Outcome::Completed);
+        sandbox.advance(10 * DAY);
+        let redriven = sandbox.deliver(&service(60), [&message]).await;
+        redriven.assert_all(after_the_redrive);
+    }
+    Ok(())
+}

@@ -38,8 +38,8 @@ struct EitherName {
 }
 
 fn add_to_either(account: &mut EitherName, deposit: u64) -> Result<(), HandlerError> {
-    let balance = account.amount.as_mut().or(account.balance.as_mut());
-    *balance.ok_or("the account has no balance")? += deposit;
+    let balance = account.amount.as_mut().xor(account.balance.as_mut());
+    *balance.ok_or("the account has no balance, or two")? += deposit;
     Ok(())
 }
 
@@ -90,17 +90,16 @@ async fn balances(sandbox: &Sandbox) -> Result<Vec<u64>, TestError> {
 }
 
 async fn wrong_cases<Account: DeserializeOwned + Serialize + Send + 'static>(
-    stored_name: &str,
     add: fn(&mut Account, u64) -> Result<(), HandlerError>,
 ) -> Result<usize, TestError> {
     let old = async |sandbox: &Sandbox| {
-        let account = json!({ "id": "a", stored_name: 100 });
+        let account = json!({ "id": "a", "amount": 100 });
         sandbox.seed("accounts", [account]).await?;
         old_service(sandbox)
     };
     let deploy = async |sandbox: &Sandbox| service(sandbox, add);
     let is_right = async |sandbox: &Sandbox, dead_letters| {
-        Ok(dead_letters == 0 && balances(sandbox).await?.iter().sum::<u64>() == 113)
+        Ok(dead_letters == 0 && balances(sandbox).await? == [113])
     };
     let bodies = [5, 8].map(deposit);
     let rollout = Rollout::Overlapping;
@@ -110,21 +109,38 @@ async fn wrong_cases<Account: DeserializeOwned + Serialize + Send + 'static>(
 
 #[tokio::test]
 async fn in_use_finds_that_moving_an_attribute_loses_its_value() -> Result<(), TestError> {
-    assert_ne!(wrong_cases("balance", move_and_add).await?, 0);
+    assert_ne!(wrong_cases(move_and_add).await?, 0);
     Ok(())
 }
 
 #[tokio::test]
 async fn a_field_that_keeps_its_stored_name_is_right_in_use() -> Result<(), TestError> {
-    assert_eq!(wrong_cases("amount", add_to_renamed).await?, 0);
+    assert_eq!(wrong_cases(add_to_renamed).await?, 0);
     Ok(())
 }
 
 #[tokio::test]
-async fn two_options_lose_nothing_under_either_name() -> Result<(), TestError> {
-    for stored_name in ["amount", "balance"] {
-        assert_eq!(wrong_cases(stored_name, add_to_either).await?, 0);
+async fn two_options_are_right_in_use() -> Result<(), TestError> {
+    assert_eq!(wrong_cases(add_to_either).await?, 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn two_options_change_the_new_name_and_fail_for_an_item_with_both() -> Result<(), TestError> {
+    let sandbox = Sandbox::builder().table("accounts", ["id"]).start().await?;
+    let account = json!({ "id": "a", "balance": 100 });
+    sandbox.seed("accounts", [account]).await?;
+    let (old, either) = (old_service(&sandbox)?, service(&sandbox, add_to_either)?);
+    for (service, amount, outcome) in [
+        (&either, 5, Outcome::Completed),
+        (&old, 8, Outcome::Completed),
+        (&either, 1, Outcome::Failed),
+    ] {
+        let message = sqs::json(&deposit(amount));
+        let delivered = sandbox.deliver(service, [&message]).await;
+        delivered.assert_all(outcome);
     }
+    assert_eq!(balances(&sandbox).await?, [8, 105]);
     Ok(())
 }
 

@@ -10,7 +10,7 @@ use lambda_idempotency_testing::{Queue, Sandbox, TestError, sqs};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::in_use::{Rollout, in_use};
+use crate::in_use::{Rollout, in_use, permutations};
 use crate::support::text;
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Serialize)]
@@ -135,22 +135,6 @@ async fn states(sandbox: &Sandbox) -> Result<Vec<Value>, TestError> {
     let orders = sandbox.items::<Order>("orders").await?;
     let state = |order: Order| json!([order.quantity, order.address, order.is_deleted]);
     Ok(orders.into_iter().map(state).collect())
-}
-
-fn permutations(changes: &[Change]) -> Vec<Vec<Change>> {
-    if changes.is_empty() {
-        return vec![Vec::new()];
-    }
-    let mut all = Vec::new();
-    for index in 0..changes.len() {
-        let mut others = changes.to_vec();
-        let last = others.remove(index);
-        for mut arrivals in permutations(&others) {
-            arrivals.push(last.clone());
-            all.push(arrivals);
-        }
-    }
-    all
 }
 
 /// Plays each order of arrival on its own item, which starts as `old` if that is given.

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::in_use::{Rollout, in_use};
 use crate::support::text;
 
-#[derive(serde::Deserialize, serde::Serialize)]
+#[derive(PartialEq, serde::Deserialize, serde::Serialize)]
 struct Order {
     id: String,
     status: String,
@@ -21,8 +21,14 @@ async fn save_unless_canceled(client: Client, order: Order) -> Result<Transactio
     let get = client.get_item().table_name("orders");
     let get = get.key("id", text(&order.id));
     let (stored, snapshot) = Snapshot::<Order>::read(get).await?;
-    if stored.is_some_and(|stored| stored.status == "canceled" || stored.version >= order.version) {
-        return Ok(Transaction::new());
+    if let Some(stored) = stored {
+        if stored.version == order.version && stored != order {
+            return Err("two changes have the same version".into());
+        }
+        if stored.status == "canceled" || stored.version >= order.version {
+            // If your guard had an `if_stale`, return that transaction here.
+            return Ok(Transaction::new());
+        }
     }
     Ok(Transaction::new().write(snapshot.save(&order)))
 }
@@ -116,6 +122,15 @@ async fn a_snapshot_keeps_an_order_canceled_in_use() -> Result<(), TestError> {
         keyed(sandbox.idempotency().build()?.sqs(handler))
     };
     assert_eq!(wrong_cases(deploy).await?, 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn with_a_snapshot_a_tie_still_fails() -> Result<(), TestError> {
+    let sandbox = Sandbox::builder().table("orders", ["id"]).start().await?;
+    sandbox.seed("orders", [order("a", "paid", 2)]).await?;
+    let tie = serde_json::from_value(order("a", "canceled", 2))?;
+    assert!(save_unless_canceled(sandbox.client(), tie).await.is_err());
     Ok(())
 }
 

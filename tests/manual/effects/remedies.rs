@@ -134,7 +134,7 @@ async fn with_two_conditions_a_snapshot_is_right_in_use() -> Result<(), TestErro
 fn apply_in_order(change: &Value, may_create: bool) -> Transaction {
     let version = change["id"].as_u64().unwrap();
     let guard = match may_create {
-        true => "attribute_not_exists(version) OR version = :previous",
+        true => "attribute_not_exists(id) OR version = :previous",
         false => "version = :previous",
     };
     let update = add_if("sum", guard)
@@ -162,5 +162,19 @@ async fn a_guard_on_the_previous_version_may_create_its_item_only_for_the_first(
     assert_ne!(wrong_sums(|change| apply_in_order(change, true)).await?, 0);
     let only_first = |change: &Value| apply_in_order(change, change["id"] == 1);
     assert_eq!(wrong_sums(only_first).await?, 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_guard_that_may_create_its_item_still_fails_on_an_item_without_a_version()
+-> Result<(), TestError> {
+    let sandbox = Sandbox::builder().table("items", ["id"]).start().await?;
+    let stored = [json!({ "id": "sum", "n": 7 })];
+    sandbox.seed("items", &stored).await?;
+    let service = service(&sandbox, |change| apply_in_order(change, true))?;
+    let late = sqs::json(&json!({ "id": 1 }));
+    let delivered = sandbox.deliver(&service, [&late]).await;
+    assert_eq!(delivered.coming_back().len(), 1);
+    assert_eq!(sandbox.items::<Value>("items").await?, stored);
     Ok(())
 }
