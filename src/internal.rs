@@ -28,6 +28,8 @@ use crate::store::AttributeNames;
 pub use crate::store::interface::Store;
 pub use crate::transaction::convert::{from_item, to_item};
 pub use crate::transaction::expression;
+pub use crate::transaction::failed_condition::evaluator::condition_holds;
+pub use crate::transaction::failed_condition::is_overtaken;
 use crate::transaction::item::Item;
 pub use crate::transaction::limits::check_write;
 

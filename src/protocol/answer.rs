@@ -41,6 +41,8 @@ pub enum CommitAnswer {
         failed: Vec<usize>,
         /// The positions of the failed writes whose failure can't be trusted, each with the reason.
         doubts: Vec<(usize, Doubt)>,
+        /// The positions of the failed writes on whose items a remembered condition is true now (G6).
+        overtaken: Vec<usize>,
     },
     /// The request can never succeed. Nothing was written.
     Impossible {

@@ -27,19 +27,25 @@ impl<R> Transaction<R> {
     /// transaction has failed.
     ///
     /// An alternative can write the item whose condition has failed, for example to create
-    /// it. If that put, update or delete has no condition, it is committed only while each
-    /// condition that has failed on its item is still false. If another writer makes one true in
-    /// between, the crate starts again with this transaction, without running the handler. After
-    /// ten such restarts, the message fails with the reason `condition`.
+    /// it. That write, or a check of the item, is committed only while each condition that has
+    /// failed on its item is still false. If another writer makes one true in between, the crate
+    /// starts again with this transaction, without running the handler. After ten such restarts, the
+    /// message fails with the reason `condition`.
     ///
-    /// **This does not protect a write that has its own condition, or two puts without
-    /// [`key_attributes`](crate::IdempotencyBuilder::key_attributes).** For those, read the item
-    /// first: see `docs/effects.md#create-an-item-if-it-is-missing`.
+    /// **This does not protect two puts without
+    /// [`key_attributes`](crate::IdempotencyBuilder::key_attributes):** see
+    /// `docs/effects.md#create-an-item-if-it-is-missing`.
     ///
     /// No `or_else` is committed if a version guard fails. Use [`if_stale`](Self::if_stale) for
     /// that case. Nor is one committed if an optimistic lock fails, such as that of a
     /// [`Snapshot`](crate::Snapshot), or if the crate detects that a condition is false only
     /// because an amount is stored as a string.
+    ///
+    /// # Edge cases
+    ///
+    /// A write in an alternative is sent with only its own condition if that is a version guard or an
+    /// optimistic lock. The same applies if its own condition and the failed ones together exceed
+    /// DynamoDB's limits of 4 KB and 300 operators.
     pub fn or_else(mut self, alternative: Transaction<R>) -> Self {
         self.check_if_stale_is_last(&alternative);
         self.append(alternative);

@@ -14,6 +14,7 @@ pub(crate) mod convert;
 mod dates;
 pub(crate) mod decode;
 pub(crate) mod dynamodb_limits;
+pub(crate) mod equality;
 #[doc(hidden)]
 pub mod expression;
 pub(crate) mod failed_condition;

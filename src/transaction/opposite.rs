@@ -1,45 +1,72 @@
 //! Lets an alternative write an item only while the conditions that failed on it are still false.
 //!
-//! An alternative is a later request. Suppose that ten messages find a counter outdated, and that each
-//! then resets it to 1. All ten would complete, and the count would be 1. So the reset gets the
-//! opposite of the failed condition. If that fails, the engine starts the chain again, and the
-//! increment now finds the counter current (G6).
+//! An alternative is a later request. Suppose that ten messages find a counter missing, and that each
+//! then creates it with 1. All ten would complete, and the count would be 1. So the put gets the
+//! opposite of the failed condition, in addition to any condition of its own. If that opposite fails,
+//! the engine starts the chain again, and the increment now finds the counter (G6).
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use super::Prepared;
+use super::dynamodb_limits::{MAX_EXPRESSION_BYTES, MAX_OPERATORS};
 use super::expression::{Language, Lexer, TokenKind, parse_condition};
 use super::item::Item;
 use super::item_id::{KeyAttributes, is_same_item};
-use super::write::{Expressions, Write};
+use super::write::{Expressions, Opposites, Write};
 
 impl Prepared {
-    /// Gives each write without a condition the opposite of every condition in `failed` that is on
-    /// its item.
+    /// Gives each write the opposite of every condition in `failed` that is on its item. Version guards
+    /// and optimistic locks stay as they are, because their failure has a meaning of its own.
     pub(crate) fn add_opposite_conditions(&mut self, failed: &[Write], keys: &KeyAttributes) {
-        if failed.is_empty() {
-            return;
-        }
         for write in &mut self.writes {
-            if write.has_condition() {
+            if write.is_version_guard() || write.reruns() {
                 continue;
             }
-            let on_item: Vec<&Write> = failed
+            let on_item = failed
                 .iter()
-                .filter(|failed| is_same_item(failed, write, keys))
-                .collect();
-            if on_item.is_empty() {
-                continue;
+                .filter(|failed| is_same_item(failed, write, keys));
+            let on_item: Vec<Write> = on_item.cloned().collect();
+            if !on_item.is_empty() {
+                write.join_opposites(on_item);
             }
-            let own = write.expressions();
-            let mut names = own.names.cloned().unwrap_or_default();
-            let mut values = own.values.cloned().unwrap_or_default();
-            let opposites: Vec<String> = on_item
-                .iter()
-                .filter_map(|failed| negate(failed.expressions(), &mut names, &mut values))
-                .collect();
-            write.set_opposite_condition(opposites.join(" AND "), names, values);
         }
+    }
+}
+
+impl Write {
+    fn join_opposites(&mut self, failed: Vec<Self>) {
+        let given = self.clone();
+        let own = given.expressions();
+        let mut names = own.names.cloned().unwrap_or_default();
+        let mut values = own.values.cloned().unwrap_or_default();
+        let opposites = failed
+            .iter()
+            .filter_map(|failed| negate(failed.expressions(), &mut names, &mut values));
+        let parts = own.condition.map(parenthesized).into_iter();
+        let joined = Vec::from_iter(parts.chain(opposites)).join(" AND ");
+        if own.condition.is_none() || is_within_limits(&joined) {
+            self.set_condition(joined, names, values);
+        }
+        if own.condition.is_some() {
+            // DynamoDB does not say which part of a condition was false.
+            self.ask_for_the_stored_item();
+        }
+        self.opposites = Some(Arc::new(Opposites { given, failed }));
+    }
+}
+
+fn is_within_limits(condition: &str) -> bool {
+    condition.len() <= MAX_EXPRESSION_BYTES
+        && parse_condition(condition).is_ok_and(|parsed| parsed.root.operators() <= MAX_OPERATORS)
+}
+
+fn parenthesized(condition: &str) -> String {
+    // DynamoDB refuses a second pair of parentheses.
+    if parse_condition(condition).is_ok_and(|parsed| parsed.is_parenthesized) {
+        condition.to_owned()
+    } else {
+        format!("({condition})")
     }
 }
 
@@ -64,12 +91,7 @@ fn negate(
         copied_to = token.end();
     }
     copy.push_str(condition.get(copied_to..)?);
-    // DynamoDB refuses a second pair of parentheses.
-    if parse_condition(condition).is_ok_and(|parsed| parsed.is_parenthesized) {
-        Some(format!("NOT {copy}"))
-    } else {
-        Some(format!("NOT ({copy})"))
-    }
+    Some(format!("NOT {}", parenthesized(&copy)))
 }
 
 /// Copies a placeholder from `source` to `target`, and returns its name there. The name changes only

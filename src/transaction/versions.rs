@@ -10,20 +10,11 @@ use std::cmp::Ordering;
 use aws_sdk_dynamodb::primitives::{DateTime, DateTimeFormat};
 use aws_sdk_dynamodb::types::AttributeValue;
 
+use super::equality::is_equal;
 use crate::json;
 
 /// The seconds since the epoch have had this many digits since 2001.
 const EPOCH_SECONDS_DIGITS: usize = 10;
-
-/// Returns whether DynamoDB takes two values as equal. Numbers are compared by value.
-pub(super) fn is_equal(one: &AttributeValue, other: &AttributeValue) -> bool {
-    match (one, other) {
-        (AttributeValue::N(one), AttributeValue::N(other)) => {
-            json::decimal(one) == json::decimal(other)
-        }
-        _ => one == other,
-    }
-}
 
 /// Returns whether two versions are equal, or are two spellings of one time.
 pub(super) fn is_same_version(one: &AttributeValue, other: &AttributeValue) -> bool {

@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 use std::fmt;
+use std::sync::Arc;
 
 use aws_sdk_dynamodb::types::{Put, ReturnValuesOnConditionCheckFailure, TransactWriteItem};
 
@@ -70,6 +71,16 @@ pub struct Write {
     pub(crate) is_outbox_row: bool,
     /// The mistake that was made while building this write, which validation reports later.
     error: Option<String>,
+    /// Set if this write is in an alternative, and conditions have failed on its item (G6).
+    pub(super) opposites: Option<Arc<Opposites>>,
+}
+
+/// The parts from which the condition of a write in an alternative was joined.
+pub(super) struct Opposites {
+    /// The write as the handler gave it, with or without a condition.
+    pub(super) given: Write,
+    /// The earlier writes of the chain whose conditions have failed on its item.
+    pub(super) failed: Vec<Write>,
 }
 
 /// What follows if the condition of a write is false.
@@ -81,9 +92,6 @@ pub(super) enum Mark {
     PutIfNewer,
     /// The message has lost a race, so its handler runs again.
     Rerun,
-    /// The crate has given this write of an alternative the opposite of conditions that have failed,
-    /// so the chain starts again (G6).
-    Opposite,
 }
 
 /// Which of its four fields the SDK's action has.
@@ -163,6 +171,7 @@ impl Write {
             increments: None,
             is_outbox_row: false,
             error: None,
+            opposites: None,
         }
     }
 
@@ -301,9 +310,8 @@ impl Write {
         self
     }
 
-    /// Sets the condition of an unconditional write in an alternative to the negation of the conditions
-    /// that have failed before it. `names` and `values` replace its placeholders.
-    pub(super) fn set_opposite_condition(
+    /// Replaces the write's condition. `names` and `values` replace its placeholders.
+    pub(super) fn set_condition(
         &mut self,
         condition: String,
         names: HashMap<String, String>,
@@ -324,8 +332,11 @@ impl Write {
             delete.condition_expression = Some(condition);
             delete.expression_attribute_names = names;
             delete.expression_attribute_values = values;
+        } else if let Some(check) = &mut self.action.condition_check {
+            check.condition_expression = condition;
+            check.expression_attribute_names = names;
+            check.expression_attribute_values = values;
         }
-        self.mark = Some(Mark::Opposite);
         // A sum of increments would lose the condition.
         self.increments = None;
     }
@@ -384,9 +395,11 @@ impl Write {
         self.mark == Some(Mark::PutIfNewer)
     }
 
-    /// Returns whether the crate has given this write the opposite of conditions that have failed.
-    pub(crate) fn has_opposite_condition(&self) -> bool {
-        self.mark == Some(Mark::Opposite)
+    /// Returns the write without the opposites that the crate has joined to its condition (G6).
+    pub(crate) fn as_given(&self) -> &Self {
+        self.opposites
+            .as_ref()
+            .map_or(self, |opposites| &opposites.given)
     }
 
     /// Returns whether the handler runs again if the condition fails.

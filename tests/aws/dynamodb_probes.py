@@ -75,6 +75,40 @@ def equality(bank: Bank) -> Finding:
     return not missed and not confused, f"equal values that failed: {missed}; other values that passed: {confused}"
 
 
+def conditions(bank: Bank) -> Finding:
+    """A condition has the value that the crate computes when it decides whether a write in an alternative was overtaken. A comparison with a missing attribute or a different type is false, except with `<>`. Numbers are compared by value, also in a set or a list, and `size` counts the UTF-16 units of a string."""
+    stored = {"n": {"N": "1"}, "digit": {"S": "1"}, "emoji": {"S": "\U0001f600"}, "ns": {"NS": ["1", "2"]}}
+    stored |= {"l": {"L": [{"N": "1"}, {"M": {"a": {"N": "1"}}}]}, "b": {"B": b"abc"}}
+    bank.stack.dynamodb.put_item(**put(bank, "evaluated", **stored))
+    one = {"N": "1.0"}
+    expected = [
+        ("n = :v", one, True),
+        ("gone <> :v", one, True),
+        ("digit <> :v", one, True),
+        ("digit >= :v", one, False),
+        ("NOT (gone < :v)", one, True),
+        ("size(gone) <> :v", one, True),
+        ("size(n) = :v", one, False),
+        ("size(emoji) = :v", {"N": "2"}, True),
+        ("contains(ns, :v)", one, True),
+        ("contains(l, :v)", {"M": {"a": one}}, True),
+        ("contains(b, :v)", {"B": b"bc"}, True),
+        ("begins_with(n, :v)", {"S": "1"}, False),
+        ("(l[1].a IN (:v) OR gone = :v) AND NOT (l[9] = :v)", one, True),
+    ]
+
+    def value_of(condition: str, value: dict) -> bool | str:
+        check = {"TableName": bank.stack.outputs["ItemsTable"], "Key": key(bank, "evaluated")}
+        check |= {"ConditionExpression": condition, "ExpressionAttributeValues": {":v": value}}
+        writes = [{"ConditionCheck": check}, {"Put": put(bank, "other")}]
+        answer = answer_to(bank.stack.dynamodb.transact_write_items, TransactItems=writes)
+        return {"written": True, "TransactionCanceledException: ConditionalCheckFailed, None": False}.get(answer, answer)
+
+    found = {condition: value_of(condition, value) for condition, value, _ in expected}
+    different = {condition: found[condition] for condition, _, holds in expected if found[condition] != holds}
+    return not different, f"conditions with a different value: {different}"
+
+
 def client_token(bank: Bank) -> Finding:
     """A transaction that is sent again with its client token succeeds without writing again, although its condition no longer holds. Other writes under that token are refused."""
     writes = [{"Put": put(bank, "record") | IF_NEW}, {"Update": increment(bank, "balance")}]
@@ -206,4 +240,4 @@ def units_of(answer: dict) -> float:
     return sum(table.get("CapacityUnits", 0) for table in (consumed if isinstance(consumed, list) else [consumed]))
 
 
-ALL = [conflicts, old_item, equality, client_token, write_units, sequence_numbers]
+ALL = [conflicts, old_item, equality, conditions, client_token, write_units, sequence_numbers]

@@ -175,8 +175,12 @@ impl Driver<'_> {
                     CommitReply::Impossible
                 }
             },
-            CommitAnswer::ConditionFailed { failed, doubts } => {
-                return self.condition_failed(request, &failed, doubts, may_land);
+            CommitAnswer::ConditionFailed {
+                failed,
+                doubts,
+                overtaken,
+            } => {
+                return self.condition_failed(request, &failed, doubts, &overtaken, may_land);
             }
             CommitAnswer::Impossible { write, error } => {
                 let error = errors::impossible(write, &request.writes, error);
@@ -206,13 +210,14 @@ impl Driver<'_> {
     }
 
     /// Tells the machine that a condition of the handler's writes has failed, and whether an
-    /// alternative applies. Returns the next action. `failed` and `doubts` have indexes into
-    /// `request.writes`.
+    /// alternative applies. Returns the next action. `failed`, `doubts` and `overtaken` have indexes
+    /// into `request.writes`.
     fn condition_failed(
         &mut self,
         request: &CommitRequest,
         failed: &[usize],
         doubts: Vec<(usize, Doubt)>,
+        overtaken: &[usize],
         may_land: bool,
     ) -> Next {
         let keys = &self.engine.key_attributes;
@@ -232,7 +237,7 @@ impl Driver<'_> {
             // R2. The handler has chosen its alternatives by a read that is outdated.
             self.findings.lost_race = Some(Box::new(lost));
             FailedCondition::WithoutAlternative
-        } else if writes().any(Write::has_opposite_condition) {
+        } else if !overtaken.is_empty() {
             if self.commit.write_sets.restart() {
                 FailedCondition::WithAlternative
             } else {
@@ -255,7 +260,7 @@ impl Driver<'_> {
                 (Some((at, doubt)), _) => doubts::error(doubt, at, &request.writes, remedies),
                 (None, Some(lost)) => lost.error(),
                 (None, None) if is_out_of_restarts => {
-                    errors::item_keeps_changing(failed, &request.writes)
+                    errors::item_keeps_changing(overtaken, &request.writes)
                 }
                 (None, None) => {
                     let write_set = self.commit.write_sets.current();

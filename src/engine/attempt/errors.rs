@@ -111,11 +111,9 @@ pub(super) fn condition_failed(
     .into()
 }
 
-pub(super) fn item_keeps_changing(failed: &[usize], writes: &[Write]) -> Error {
-    let mut changed = failed.to_vec();
-    changed.retain(|at| writes.get(*at).is_some_and(Write::has_opposite_condition));
+pub(super) fn item_keeps_changing(overtaken: &[usize], writes: &[Write]) -> Error {
     let error = ConditionError::ItemKeepsChanging {
-        writes: describe_writes(&changed, writes),
+        writes: describe_writes(overtaken, writes),
         restarts: MAX_RESTARTS.into(),
     };
     error.into()

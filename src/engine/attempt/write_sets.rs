@@ -63,7 +63,8 @@ impl WriteSets {
         request: &CommitRequest,
         failed: impl Iterator<Item = &'w Write>,
     ) {
-        self.failed_writes.extend(failed.cloned());
+        self.failed_writes
+            .extend(failed.map(Write::as_given).cloned());
         if self.whole_chain.is_some() {
             return;
         }

@@ -143,9 +143,14 @@ fn retain_writes(commit: &mut Arc<CommitRequest>, keeps: impl Fn(usize) -> bool)
 fn with_positions(mut answer: CommitAnswer, positions: &[usize]) -> CommitAnswer {
     let restore = |at: &mut usize| *at = positions.get(*at).copied().unwrap_or(*at);
     match &mut answer {
-        CommitAnswer::ConditionFailed { failed, doubts } => {
+        CommitAnswer::ConditionFailed {
+            failed,
+            doubts,
+            overtaken,
+        } => {
             let doubted = doubts.iter_mut().map(|(at, _)| at);
-            failed.iter_mut().chain(doubted).for_each(restore);
+            let positions = failed.iter_mut().chain(doubted).chain(overtaken);
+            positions.for_each(restore);
         }
         CommitAnswer::Impossible { write, .. } => write.iter_mut().for_each(restore),
         _ => {}

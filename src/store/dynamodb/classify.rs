@@ -25,6 +25,7 @@ use crate::error::{Chain, without_request};
 use crate::protocol::answer::{CommitAnswer, Failure, RecordView, StoreError};
 use crate::protocol::request::CommitRequest;
 use crate::runtime::threads::BLOCKED;
+use crate::transaction::failed_condition::is_overtaken;
 use crate::transaction::write::{Write, describe_write};
 
 /// What an error has to know about the request that has failed.
@@ -269,11 +270,15 @@ pub(super) fn canceled(
         .filter(|at| failed_condition(*at))
         .map(|at| at - writes_from)
         .collect();
-    let doubt_at = |&at: &usize| {
-        let stored = reasons.get(at + writes_from)?.item();
-        Some((at, writes.get(at)?.doubt(stored)?))
-    };
+    let stored_at = |at: usize| reasons.get(at + writes_from)?.item();
+    let doubt_at = |&at: &usize| Some((at, writes.get(at)?.doubt(stored_at(at))?));
     let mut doubts: Vec<_> = failed.iter().filter_map(doubt_at).collect();
+    let mut overtaken = failed.clone();
+    overtaken.retain(|&at| {
+        writes
+            .get(at)
+            .is_some_and(|write| is_overtaken(write, stored_at(at)))
+    });
     let busy = |code: &str| match code {
         "None" | "ConditionalCheckFailed" => Some(None),
         "TransactionConflict" => Some(Some(Failure::Conflict)),
@@ -296,13 +301,21 @@ pub(super) fn canceled(
     };
     if is_reached(Write::guards_whole_message) {
         let doubts = Vec::new();
-        return Some(CommitAnswer::ConditionFailed { failed, doubts });
+        return Some(CommitAnswer::ConditionFailed {
+            failed,
+            doubts,
+            overtaken,
+        });
     }
     if is_reached(Write::is_version_guard) && !is_any_busy(&Write::is_version_guard) {
         // A newer message may have changed the items of the other writes, so it is no error if those
         // writes are invalid now, or if their conditions can't be compared with the items.
         doubts.retain(|(at, _)| writes.get(*at).is_some_and(Write::is_version_guard));
-        return Some(CommitAnswer::ConditionFailed { failed, doubts });
+        return Some(CommitAnswer::ConditionFailed {
+            failed,
+            doubts,
+            overtaken,
+        });
     }
     let invalid = codes
         .iter()
@@ -316,7 +329,11 @@ pub(super) fn canceled(
     let has_lost = (failed.iter()).any(|at| writes.get(*at).is_some_and(Write::reruns));
     let would_decide = |write: &Write| write.is_version_guard() || (write.reruns() && !has_lost);
     if !failed.is_empty() && !is_any_busy(&would_decide) {
-        return Some(CommitAnswer::ConditionFailed { failed, doubts });
+        return Some(CommitAnswer::ConditionFailed {
+            failed,
+            doubts,
+            overtaken,
+        });
     }
     let busy: Vec<_> = codes.iter().map(|code| busy(code)).collect::<Option<_>>()?;
     let first = |failure| {

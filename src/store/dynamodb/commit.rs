@@ -49,6 +49,8 @@ impl DynamoDbStore {
             PlainAnswer::Refused(stored) => CommitAnswer::ConditionFailed {
                 failed: vec![0],
                 doubts: Vec::from_iter(write.doubt(stored.as_ref()).map(|doubt| (0, doubt))),
+                // A plain write has no alternatives.
+                overtaken: Vec::new(),
             },
             PlainAnswer::Impossible(error) => CommitAnswer::Impossible {
                 write: Some(0),

@@ -61,6 +61,17 @@ impl<'a> Condition<'a> {
     pub fn comparisons(&self) -> impl Iterator<Item = Comparison<'_>> {
         self.predicates().flat_map(Predicate::comparisons)
     }
+
+    /// Counts the operators and functions, whose number DynamoDB limits.
+    pub fn operators(&self) -> usize {
+        match self {
+            Self::Or(parts) | Self::And(parts) => {
+                parts.len().saturating_sub(1) + parts.iter().map(Self::operators).sum::<usize>()
+            }
+            Self::Not(negated) => 1 + negated.operators(),
+            Self::Predicate(predicate) => predicate.operators(),
+        }
+    }
 }
 
 /// A condition that has no other condition inside it.
@@ -103,6 +114,20 @@ impl Predicate<'_> {
             _ => [None, None],
         };
         both.into_iter().flatten()
+    }
+
+    fn operators(&self) -> usize {
+        let sizes = |operand: &Operand<'_>| usize::from(matches!(operand, Operand::Size(_)));
+        match self {
+            Self::Compare(left, _, right)
+            | Self::AttributeType(left, right)
+            | Self::BeginsWith(left, right)
+            | Self::Contains(left, right) => 1 + sizes(left) + sizes(right),
+            // DynamoDB does not document whether the `AND` of a `BETWEEN` counts.
+            Self::Between { operand, low, high } => 2 + sizes(operand) + sizes(low) + sizes(high),
+            Self::In(operand, list) => 1 + sizes(operand) + list.iter().map(sizes).sum::<usize>(),
+            Self::AttributeExists(_) | Self::AttributeNotExists(_) => 1,
+        }
     }
 }
 

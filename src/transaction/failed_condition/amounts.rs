@@ -104,7 +104,7 @@ impl<'a> FalseCondition<'a> {
     /// taken as certainly false, unless it requires an attribute to be missing.
     fn is_rightly_false(&self, part: &'a Condition<'a>) -> bool {
         if let Some(path) = required_to_be_missing(part) {
-            return self.stored_at(path).is_some();
+            return self.evaluator.stored_at(path).is_some();
         }
         match part {
             Condition::Or(parts) => parts.iter().all(|part| self.is_rightly_false(part)),

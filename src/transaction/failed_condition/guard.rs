@@ -13,12 +13,14 @@ use std::cmp::Ordering;
 
 use aws_sdk_dynamodb::types::AttributeValue;
 
-use super::{Compared, Doubt, FalseCondition, all, decide, find, find_inside, not};
+use super::evaluator::{all, comparison_holds, decide, find, find_inside, not};
+use super::{Compared, Doubt, FalseCondition};
 use crate::json;
+use crate::transaction::equality::is_equal;
 use crate::transaction::expression::{
     Comparator, Operand, Operation, Path, Predicate, Segment, Sign,
 };
-use crate::transaction::versions::{compare, is_equal, is_same_version};
+use crate::transaction::versions::{compare, is_same_version};
 
 /// A failed version guard that has at least one version.
 pub(super) struct Guard<'f, 'a> {
@@ -104,9 +106,9 @@ impl<'f, 'a> Guard<'f, 'a> {
     /// Returns what a test of presence proves. A NULL proves nothing, because serde stores it for a
     /// `None`. Nor does a missing attribute of an existing item, which a later message may add.
     fn is_surely_present(&self, path: &Path<'a>) -> Option<bool> {
-        match self.failed.stored_at(path) {
+        match self.failed.evaluator.stored_at(path) {
             Some(value) => (!value.is_null()).then_some(true),
-            None => self.failed.stored.is_none().then_some(false),
+            None => self.failed.evaluator.stored.is_none().then_some(false),
         }
     }
 
@@ -138,14 +140,11 @@ impl<'f, 'a> Guard<'f, 'a> {
 
     /// Returns the cause of a failure that proves nothing, for the error.
     fn cause(&self) -> Doubt {
-        let is_present = |path: &Path<'a>| Some(self.failed.stored_at(path).is_some());
+        let is_present = |path: &Path<'a>| Some(self.failed.evaluator.stored_at(path).is_some());
         let as_dynamodb = |compared: &Compared<'a>| {
             self.find_version(compared)?;
-            let order = compared
-                .stored
-                .and_then(|stored| compare(stored, compared.ours));
-            let holds_across_types = compared.comparator == Comparator::NotEqual;
-            Some(order.map_or(holds_across_types, |order| compared.comparator.holds(order)))
+            let ours = Some(compared.ours);
+            Some(comparison_holds(compared.stored, compared.comparator, ours))
         };
         if !self.is_false(is_present, as_dynamodb) {
             // The other parts of `put_if_newer` test how the stored version is written.
@@ -154,7 +153,7 @@ impl<'f, 'a> Guard<'f, 'a> {
                 false => Doubt::OtherPart,
             };
         }
-        if self.failed.stored.is_none() {
+        if self.failed.evaluator.stored.is_none() {
             return Doubt::NoItem;
         }
         if self.is_false(is_present, |_| None) {
@@ -230,22 +229,26 @@ impl<'a> FalseCondition<'a> {
             return Written::Value(value);
         }
         for action in self.actions {
-            let Some(inside) = path.strip_prefix(self.resolve(&action.target).as_slice()) else {
+            let Some(inside) = path.strip_prefix(self.evaluator.resolve(&action.target).as_slice())
+            else {
                 continue;
             };
             let amount = match &action.operation {
                 Operation::Set(value @ Operand::Value(_)) => {
                     let value = self
+                        .evaluator
                         .value(value)
                         .and_then(|value| find_inside(inside, value));
                     return value.map_or(Written::Nothing, Written::Value);
                 }
                 Operation::Set(Operand::Arithmetic(Sign::Plus, terms)) => match terms.as_ref() {
-                    [own, amount] | [amount, own] if self.reads(own, path) => self.value(amount),
+                    [own, amount] | [amount, own] if self.reads(own, path) => {
+                        self.evaluator.value(amount)
+                    }
                     _ => None,
                 },
                 Operation::Set(_) => None,
-                Operation::Add(amount) => self.value(amount),
+                Operation::Add(amount) => self.evaluator.value(amount),
                 Operation::Remove | Operation::Delete(_) => return Written::Nothing,
             };
             return match amount {
@@ -258,6 +261,6 @@ impl<'a> FalseCondition<'a> {
 
     /// Returns whether the operand is the attribute at `path`, with or without a default.
     fn reads(&self, operand: &Operand<'a>, path: &[Segment<'a>]) -> bool {
-        matches!(operand, Operand::Path(read) | Operand::IfNotExists(read, _) if self.resolve(read) == path)
+        matches!(operand, Operand::Path(read) | Operand::IfNotExists(read, _) if self.evaluator.resolve(read) == path)
     }
 }

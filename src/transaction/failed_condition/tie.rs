@@ -4,30 +4,29 @@
 //! The second change fails its guard, although it is not outdated. A repeat of the first change fails
 //! the guard, too, but it would write what the item already has.
 
-use std::collections::BTreeSet;
-
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::FalseCondition;
-use crate::json;
+use crate::transaction::equality::is_equal;
 use crate::transaction::expression::Operation;
 use crate::transaction::item::Item;
-use crate::transaction::versions::{is_equal, is_same_or_later_time};
+use crate::transaction::versions::is_same_or_later_time;
 use crate::transaction::write::Kind;
 
 impl FalseCondition<'_> {
     /// Returns whether the write would change the stored item. A value that DynamoDB computes, as in
     /// `ADD` or `if_not_exists`, does not count, because a repeat would compute another one, too.
     pub(super) fn would_change_the_item(&self) -> bool {
-        if let Some((ours, stored)) = self.write.item().zip(self.stored) {
+        if let Some((ours, stored)) = self.write.item().zip(self.evaluator.stored) {
             return changes_a_member(ours, stored);
         }
         let mut actions = self.actions.iter();
         self.write.kind() == Kind::Delete
             || actions.any(|action| {
-                let stored = self.stored_at(&action.target);
+                let stored = self.evaluator.stored_at(&action.target);
                 match &action.operation {
                     Operation::Set(value) => self
+                        .evaluator
                         .value(value)
                         .is_some_and(|ours| changes(Some(ours), stored)),
                     Operation::Remove => changes(None, stored),
@@ -46,7 +45,7 @@ fn changes_a_member(ours: &Item, stored: &Item) -> bool {
 /// Returns whether it is a change to replace `stored` with `ours`. NULL equals a missing value. A
 /// later time is no change, because each repeat has a new `synced_at` or time to live.
 fn changes(ours: Option<&AttributeValue>, stored: Option<&AttributeValue>) -> bool {
-    use AttributeValue::{Bs, L, M, Ns, Ss};
+    use AttributeValue::{L, M};
     match [ours, stored].map(|value| value.filter(|value| !value.is_null())) {
         [None, None] => false,
         [None, Some(_)] | [Some(_), None] => true,
@@ -56,17 +55,8 @@ fn changes(ours: Option<&AttributeValue>, stored: Option<&AttributeValue>) -> bo
             ours.len() != stored.len()
                 || pairs.any(|(ours, stored)| changes(Some(ours), Some(stored)))
         }
-        [Some(Ss(ours)), Some(Ss(stored))] => sets_differ(ours, stored, String::as_str),
-        [Some(Ns(ours)), Some(Ns(stored))] => {
-            sets_differ(ours, stored, |number| json::decimal(number))
-        }
-        [Some(Bs(ours)), Some(Bs(stored))] => sets_differ(ours, stored, |blob| blob.as_ref()),
         [Some(ours), Some(stored)] => {
             !is_equal(ours, stored) && !is_same_or_later_time(ours, stored)
         }
     }
-}
-
-fn sets_differ<'a, T, K: Ord>(one: &'a [T], other: &'a [T], key: fn(&'a T) -> K) -> bool {
-    BTreeSet::from_iter(one.iter().map(key)) != BTreeSet::from_iter(other.iter().map(key))
 }

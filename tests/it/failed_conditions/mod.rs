@@ -6,6 +6,7 @@ mod amounts;
 mod guards;
 mod markers;
 mod opposites;
+mod own_conditions;
 pub mod passing;
 mod proof;
 mod several;

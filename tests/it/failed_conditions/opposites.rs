@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::support::{COMMIT, install_logs, number, text};
 
-async fn start(mode: Mode) -> Sandbox {
+pub(super) async fn start(mode: Mode) -> Sandbox {
     install_logs();
     let lab = Sandbox::builder().table("items", ["id"]);
     let lab = lab.table("others", ["id"]).mode(mode);
@@ -37,11 +37,11 @@ fn count() -> Transaction<String> {
     updated.or_else(create().returning("created".to_owned()))
 }
 
-fn page() -> Update {
+pub(super) fn page() -> Update {
     Update::of("items").key("id", "page")
 }
 
-fn check(id: &str, condition: &str) -> ConditionCheck {
+pub(super) fn check(id: &str, condition: &str) -> ConditionCheck {
     let check = ConditionCheck::builder()
         .table_name("items")
         .key("id", text(id));
@@ -92,12 +92,15 @@ fn visit_with_second_condition() -> Transaction {
     visit_with_put().write(check("blocked", "attribute_not_exists(id)"))
 }
 
-async fn seed_period(lab: &Sandbox, period: &str, hits: u32) {
+pub(super) async fn seed_period(lab: &Sandbox, period: &str, hits: u32) {
     let page = json!({ "id": "page", "period": period, "hits": hits });
     lab.seed("items", [page]).await.unwrap();
 }
 
-async fn commit(lab: &Sandbox, transaction: Transaction) -> Result<(), lambda_idempotency::Error> {
+pub(super) async fn commit(
+    lab: &Sandbox,
+    transaction: Transaction,
+) -> Result<(), lambda_idempotency::Error> {
     let idempotency = lab.idempotency().build().unwrap();
     let deadline = lab.now() + Duration::from_secs(30);
     let work = async |_| Ok(transaction);
@@ -105,7 +108,7 @@ async fn commit(lab: &Sandbox, transaction: Transaction) -> Result<(), lambda_id
 }
 
 /// Returns the bodies of the commits that were sent since the last call.
-fn take_commits(lab: &Sandbox) -> Vec<Value> {
+pub(super) fn take_commits(lab: &Sandbox) -> Vec<Value> {
     let sent = lab.wire().take_sent().into_iter();
     sent.filter(|sent| sent.operation == COMMIT)
         .map(|sent| sent.body)
@@ -113,7 +116,7 @@ fn take_commits(lab: &Sandbox) -> Vec<Value> {
 }
 
 /// Returns the condition of each of the handler's writes in a commit, or `null` for a write without one.
-fn conditions(commit: &Value) -> Value {
+pub(super) fn conditions(commit: &Value) -> Value {
     let writes = commit["TransactItems"].as_array().unwrap().iter().skip(1);
     let actions = writes.flat_map(|write| write.as_object().unwrap().values());
     actions
@@ -121,12 +124,12 @@ fn conditions(commit: &Value) -> Value {
         .collect()
 }
 
-async fn hits(lab: &Sandbox) -> Value {
+pub(super) async fn hits(lab: &Sandbox) -> Value {
     lab.items::<Value>("items").await.unwrap()[0]["hits"].take()
 }
 
 /// Makes the next commit fail at the condition of its first write.
-fn refuse(lab: &Sandbox) {
+pub(super) fn refuse(lab: &Sandbox) {
     let codes = ["None", "ConditionalCheckFailed"];
     lab.fail(COMMIT, Fault::canceled(&codes));
 }
@@ -152,7 +155,7 @@ async fn run(
 }
 
 /// Returns a sandbox for each mode, without lost replies and with them.
-async fn sandboxes() -> Vec<(Mode, Sandbox)> {
+pub(super) async fn sandboxes() -> Vec<(Mode, Sandbox)> {
     let mut labs = Vec::new();
     for mode in Mode::ALL {
         for lost_replies in [0, 15] {
@@ -424,22 +427,6 @@ async fn a_write_gets_the_opposite_of_each_failed_condition_on_its_item_and_no_o
         null,
     ]);
     assert_eq!(conditions(take_commits(&lab).last().unwrap()), expected);
-}
-
-#[tokio::test]
-async fn a_write_with_its_own_condition_is_sent_unchanged_and_causes_no_restart() {
-    let lab = lost_race(Mode::ClaimFirst).await;
-    let own = Transaction::new().write(delete_if("attribute_not_exists(hits)"));
-    let error = commit(&lab, update("attribute_exists(id)").or_else(own))
-        .await
-        .unwrap_err();
-    assert!(error.to_string().contains("no other follows"), "{error}");
-    let commits = take_commits(&lab);
-    assert_eq!(commits.len(), 2);
-    assert_eq!(
-        conditions(&commits[1]),
-        json!(["attribute_not_exists(hits)"])
-    );
 }
 
 #[tokio::test]

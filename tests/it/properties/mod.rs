@@ -1,6 +1,8 @@
 //! Properties of every key, body, result and event, checked on many.
 
+mod chains;
 mod emulated;
+mod evaluator;
 mod events;
 mod expressions;
 mod fingerprints;

@@ -25,7 +25,7 @@ use lambda_idempotency::Write;
 use lambda_idempotency::internal::{
     ClaimAnswer, ClaimRequest, ClaimedSteps, CommitAnswer, CommitRequest, Completion,
     CompletionCondition, Failure, GroupAnswer, GroupRequest, Lease, Record, RecordView,
-    ReleaseAnswer, ReleaseRequest, Status, StepAnswer, StepRequest, StoreError,
+    ReleaseAnswer, ReleaseRequest, Status, StepAnswer, StepRequest, StoreError, is_overtaken,
 };
 
 pub use self::exchange::{Exchange, ExchangeStore};
@@ -288,9 +288,15 @@ impl Memory {
         let failed: Vec<usize> = (0..commit.writes.len())
             .filter(|at| !self.condition_holds(&commit.writes[*at]))
             .collect();
+        let mut overtaken = failed.clone();
+        overtaken.retain(|at| {
+            let (table, id) = target(&commit.writes[*at]);
+            is_overtaken(&commit.writes[*at], self.item(table, id))
+        });
         (!failed.is_empty()).then_some(CommitAnswer::ConditionFailed {
             failed,
             doubts: Vec::new(),
+            overtaken,
         })
     }
 
