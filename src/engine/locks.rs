@@ -68,18 +68,22 @@ impl ItemLocks {
         }
     }
 
-    /// Acquires the locks for a commit, apart from those that its attempt holds as its `turn`.
+    /// Acquires the locks for a commit, apart from those that its attempt holds as its `turn`. Of the
+    /// locks that its `previous` request has handed on, it keeps those that it needs.
     ///
-    /// A rerun may write other items than the attempt before it. If it has to wait for one of them,
-    /// it gives up its turn first, because two turns could otherwise wait for each other.
+    /// A rerun or an alternative may write other items than the request before it. If it has to wait
+    /// for one of them, it gives up all its locks first, because two commits could otherwise wait for
+    /// each other.
     pub(super) async fn for_commit(
         &self,
         mut items: Vec<ItemHash>,
         turn: &mut HeldLocks,
+        previous: HeldLocks,
         until: SystemTime,
         clock: &dyn Clock,
     ) -> HeldLocks {
-        let is_missing = |item: &ItemHash| !turn.items.contains(item);
+        let mut kept = previous.keep_only(&items);
+        let is_missing = |item: &ItemHash| !turn.items.contains(item) && !kept.items.contains(item);
         {
             let mut all = self.all();
             if !(items.iter()).any(|item| all.contains_key(item) && is_missing(item)) {
@@ -87,9 +91,11 @@ impl ItemLocks {
                 items.retain(|item| {
                     is_missing(item) && all.insert(*item, Lock::default()).is_none()
                 });
+                items.append(&mut kept.items);
                 return self.held(items);
             }
         }
+        drop(kept);
         *turn = HeldLocks::default();
         // Boxed, so that commits which never wait are no larger.
         Box::pin(self.lock_unless_stuck(items, until, clock)).await
@@ -187,6 +193,15 @@ impl ItemLocks {
 impl HeldLocks {
     pub(super) fn is_empty(&self) -> bool {
         self.items.is_empty()
+    }
+
+    /// Releases the locks of all other items.
+    fn keep_only(mut self, items: &[ItemHash]) -> Self {
+        let kept = self.items.extract_if(.., |item| items.contains(item));
+        Self {
+            items: kept.collect(),
+            of: self.of.clone(),
+        }
     }
 }
 

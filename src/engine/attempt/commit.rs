@@ -21,6 +21,7 @@ impl Driver<'_> {
     /// Sends the writes and the completion of the record as one transaction, alone or in a combined
     /// request. Returns the machine's next action.
     pub(super) async fn commit(&mut self, write_set: WriteSet, now: SystemTime) -> Next {
+        let mut locks = std::mem::take(&mut self.commit.handed_on);
         let sent = self.commit.write_sets.request();
         debug_assert_eq!(sent.is_none(), write_set == WriteSet::First);
         let request = match sent {
@@ -39,7 +40,7 @@ impl Driver<'_> {
         let outcome = match answered {
             Some(outcome) => outcome,
             None => {
-                let _locks = self.lock_items(&request).await;
+                locks = self.lock_items(&request, locks).await;
                 self.send(self.engine.store.commit(&request)).await
             }
         };
@@ -60,12 +61,20 @@ impl Driver<'_> {
                 self.commit_given_up();
                 next
             }
-            RequestOutcome::Answered(answer) => self.commit_answered(&request, answer, may_land),
+            RequestOutcome::Answered(answer) => {
+                let next = self.commit_answered(&request, answer, may_land);
+                // Otherwise the batch's other messages would overtake each alternative (G6). A retry
+                // pauses first, so it keeps no lock (I6).
+                if next == Next::Commit(WriteSet::Alternative) {
+                    self.commit.handed_on = locks;
+                }
+                next
+            }
         }
     }
 
     /// Waits until no other commit of the batch is under way on one of the request's items.
-    async fn lock_items(&mut self, request: &CommitRequest) -> HeldLocks {
+    async fn lock_items(&mut self, request: &CommitRequest, previous: HeldLocks) -> HeldLocks {
         let Some(locks) = &self.commit.locks else {
             return HeldLocks::default();
         };
@@ -73,7 +82,7 @@ impl Driver<'_> {
         let until = self.time.budget.end();
         let clock = self.engine.clock.as_ref();
         locks
-            .for_commit(items, &mut self.commit.turn, until, clock)
+            .for_commit(items, &mut self.commit.turn, previous, until, clock)
             .await
     }
 

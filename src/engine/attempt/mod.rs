@@ -49,7 +49,7 @@ use self::write_sets::WriteSets;
 use super::deadlines::Deadlines;
 use super::group::Groups;
 use super::requests::RetryBudget;
-use super::{AttemptReport, Engine, Protection, Surroundings};
+use super::{AttemptReport, Engine, HeldLocks, Protection, Surroundings};
 use crate::message::Attempt;
 use crate::message::steps::{StepContext, StepStorage};
 use crate::protocol::machine::{End, Machine, Mode, Next};
@@ -144,6 +144,7 @@ impl<'e> Driver<'e> {
                 },
                 locks,
                 turn,
+                handed_on: HeldLocks::default(),
                 x_ray,
             },
             findings: Findings::default(),

@@ -66,6 +66,8 @@ pub(super) struct CommitState<'e> {
     pub(super) locks: Option<ItemLocks>,
     /// The locks that a rerun holds from its start to its end.
     pub(super) turn: HeldLocks,
+    /// The locks of a request whose condition has failed, until the next write set takes them over.
+    pub(super) handed_on: HeldLocks,
     /// The X-Ray header that the outgoing messages continue.
     pub(super) x_ray: Option<Arc<str>>,
 }

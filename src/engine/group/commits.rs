@@ -78,7 +78,10 @@ impl Engine {
             let until = self.group_until(deadlines);
             let clock = self.clock.as_ref();
             let no_turn = &mut HeldLocks::default();
-            locks.for_commit(items, no_turn, until, clock).await
+            let no_previous = HeldLocks::default();
+            locks
+                .for_commit(items, no_turn, no_previous, until, clock)
+                .await
         } else {
             HeldLocks::default()
         };

@@ -3,6 +3,7 @@
 //! The wire cancels a transaction that meets a running one, as DynamoDB does. The builder is plain:
 //! it knows the key attributes of no table.
 
+mod alternatives;
 mod counters;
 mod locks;
 mod marks;
