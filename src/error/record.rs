@@ -43,7 +43,10 @@ pub(crate) enum Progress {
     /// Its attempt holds the key until this time, and has begun no step. If that attempt fails, the
     /// key is free for any payload.
     Claimed {
-        #[cfg_attr(not(any(feature = "event", feature = "streams")), allow(dead_code))]
+        #[cfg_attr(
+            not(any(feature = "event", feature = "http", feature = "streams")),
+            allow(dead_code)
+        )]
         until: Option<SystemTime>,
     },
     /// It has begun a step, and is not completed.

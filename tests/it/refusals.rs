@@ -35,9 +35,10 @@ enum Source {
     Stream,
     StreamWithParking,
     Http,
+    HttpWithOtherKey,
 }
 
-const COLUMNS: [(&str, Source); 9] = [
+const COLUMNS: [(&str, Source); 10] = [
     ("SQS", Source::Sqs),
     ("FIFO", Source::Fifo),
     ("FIFO, `SqsRetries`", Source::FifoWithRetries),
@@ -47,6 +48,7 @@ const COLUMNS: [(&str, Source); 9] = [
     ("stream", Source::Stream),
     ("stream, parking", Source::StreamWithParking),
     ("HTTP", Source::Http),
+    ("HTTP, another key", Source::HttpWithOtherKey),
 ];
 
 #[derive(Clone, Copy, PartialEq)]
@@ -277,7 +279,7 @@ async fn deliver(
             let _ = service.process(event, &context).await;
             None
         }
-        Source::Http => {
+        Source::Http | Source::HttpWithOtherKey => {
             let function_of_request = function.clone();
             let service = idempotency.http(move |request: HttpRequest<Value>| {
                 let function = function_of_request.clone();
@@ -285,7 +287,11 @@ async fn deliver(
                 async { Ok(handled.await?.returning(Reply::from(Response::new("")))) }
             });
             let service = compared!(service.scope(Scope::anonymous()));
-            let request = Request::post("/").header("idempotency-key", key_of(&bodies[0]));
+            let (service, header) = match source {
+                Source::Http => (service, "idempotency-key"),
+                _ => (service.key_header("webhook-id").unwrap(), "webhook-id"),
+            };
+            let request = Request::post("/").header(header, key_of(&bodies[0]));
             let request = request.body(bodies[0].to_string()).unwrap();
             let response = service.process(request).await;
             let is_replayed = response.headers().contains_key("idempotent-replayed");

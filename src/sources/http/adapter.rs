@@ -73,6 +73,27 @@ pub(super) enum KeyLocation<T> {
     Function(Arc<KeyFunction<T>>),
 }
 
+impl<T> KeyLocation<T> {
+    /// Returns the origin of a key that was found here.
+    pub(super) fn origin(&self) -> KeyOrigin {
+        match self {
+            Self::Header(name) if *name == KEY_HEADER => KeyOrigin::DraftHeader,
+            Self::Header(_) | Self::Body(_) | Self::Function(_) => KeyOrigin::Elsewhere,
+        }
+    }
+}
+
+/// Where the key of one request has come from. That shows after which statuses its sender retries.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum KeyOrigin {
+    /// The header `Idempotency-Key`, whose IETF draft tells the client to retry after a 409.
+    DraftHeader,
+    /// The body, a function or another header. The sender may take each 4xx status as final.
+    Elsewhere,
+    /// The request runs unprotected. Its sender may take each 4xx status as final, too.
+    NoKey,
+}
+
 /// The settings that turn an HTTP request into a message with a key.
 pub(super) struct HttpAdapter<T> {
     decoder: Decoder<T>,

@@ -10,10 +10,13 @@ use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderValue, LINK, RETRY_AFTER};
 use serde::Serialize;
 
+use super::adapter::KeyOrigin;
 use super::binding::BoundPart;
 use super::reply::Reply;
 use crate::engine::left;
-use crate::error::{Cause, Error, ErrorKind, OwnerKind, RecordError, Refused};
+use crate::error::{
+    Cause, Error, ErrorKind, ObstacleKind, OwnerKind, Progress, RecordError, Refused,
+};
 
 /// The attempt that holds the key usually finishes long before its lease ends.
 const MAX_RETRY_AFTER_SECONDS: u64 = 5;
@@ -88,23 +91,54 @@ fn rejection_by_run(error: &Error) -> Option<ErrorKind> {
     }
 }
 
+/// Returns the kind of error that the client is told.
+fn kind_for_client(error: &Error, key: KeyOrigin) -> ErrorKind {
+    let steps = error.steps();
+    // S5. If a step's call has no known result, the client has to retry.
+    if steps.open.is_some() || steps.has_unfinished_run {
+        return ErrorKind::Step;
+    }
+    let kind = rejection_by_run(error).unwrap_or(error.kind());
+    // P3.3. If the attempt that holds the claim fails, this payload is the one to run.
+    let is_only_claimed = error
+        .obstacle()
+        .is_some_and(|obstacle| obstacle.kind == ObstacleKind::OtherClaim);
+    if kind == ErrorKind::PayloadMismatch && is_only_claimed && key != KeyOrigin::DraftHeader {
+        return ErrorKind::InProgress;
+    }
+    kind
+}
+
+/// Returns when the claim ends that the request, or a `run` at any depth, has met.
+fn end_of_claim(error: &Error) -> Option<SystemTime> {
+    match error.cause() {
+        Cause::Record(
+            RecordError::Held { until }
+            | RecordError::OtherPayload {
+                progress: Progress::Claimed { until },
+                ..
+            },
+        ) => *until,
+        _ => end_of_claim(error.nested()?),
+    }
+}
+
 /// Returns the reply to a request whose attempt has failed. That is the `Reply` that the handler
 /// returned as its error, if the client may get it. Otherwise the error's kind decides the status,
 /// the advice on retrying, and `Retry-After`.
-pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentation: &str) -> Reply {
+pub(super) fn failed(error: &Error, key: KeyOrigin, now: SystemTime, documentation: &str) -> Reply {
     if let Some(reply) = reply_in(error) {
         return reply;
     }
     let steps = error.steps();
-    // S5. If a step's call has no known result, the client has to retry.
-    let kind = if steps.open.is_some() || steps.has_unfinished_run {
-        ErrorKind::Step
-    } else {
-        rejection_by_run(error).unwrap_or(error.kind())
-    };
+    let has_key = key != KeyOrigin::NoKey;
+    let kind = kind_for_client(error, key);
     let (status, detail) = match kind {
         ErrorKind::InProgress => (
-            StatusCode::CONFLICT,
+            match key {
+                KeyOrigin::DraftHeader => StatusCode::CONFLICT,
+                KeyOrigin::Elsewhere | KeyOrigin::NoKey => StatusCode::SERVICE_UNAVAILABLE,
+            },
             "A request with this key is being processed. Retry later with the same key.",
         ),
         // The key of the `run` may be a business id, or be made from the request's key. So a new key
@@ -165,12 +199,12 @@ pub(super) fn failed(error: &Error, has_key: bool, now: SystemTime, documentatio
     };
     let link = status.is_client_error().then_some(documentation);
     let mut reply = problem(status, kind, detail, link);
-    let wait = match status {
-        StatusCode::CONFLICT => error.held_until().map_or(MAX_RETRY_AFTER_SECONDS, |end| {
+    let wait = match (kind, status) {
+        (ErrorKind::InProgress, _) => end_of_claim(error).map_or(MAX_RETRY_AFTER_SECONDS, |end| {
             let rest = left(end, now) + Duration::from_millis(999);
             rest.as_secs().clamp(1, MAX_RETRY_AFTER_SECONDS)
         }),
-        StatusCode::SERVICE_UNAVAILABLE => MAX_RETRY_AFTER_SECONDS,
+        (_, StatusCode::SERVICE_UNAVAILABLE) => MAX_RETRY_AFTER_SECONDS,
         _ => return reply,
     };
     reply.set_header(RETRY_AFTER, HeaderValue::from(wait));

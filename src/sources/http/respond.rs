@@ -20,7 +20,7 @@ use http_body::Body;
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use tracing::Instrument as _;
 
-use super::adapter::{KeyLocation, ReadyRequest, Refused};
+use super::adapter::{KeyLocation, KeyOrigin, ReadyRequest, Refused};
 use super::binding::{BoundPart, RequestBinding};
 use super::reply::Reply;
 use super::service::HttpService;
@@ -240,8 +240,11 @@ impl<T: Send + 'static> HttpService<T> {
         };
         if let Some(error) = &report.error {
             let now = self.idempotency.shared().engine.clock.now();
-            let has_key = report.record_id.is_some();
-            let reply = problem::failed(error, has_key, now, &self.documentation);
+            let key = match report.record_id {
+                Some(_) => self.adapter.key.origin(),
+                None => KeyOrigin::NoKey,
+            };
+            let reply = problem::failed(error, key, now, &self.documentation);
             rejection::log_if_call_is_left(error, reply.status());
             return reply;
         }

@@ -341,7 +341,7 @@ async fn a_webhook_gets_422_with_a_header_or_a_chosen_comparison() {
 }
 
 #[tokio::test]
-async fn a_webhook_gets_409_from_a_claim_and_runs_after_that_attempt_has_crashed() {
+async fn a_webhook_gets_503_from_a_claim_and_runs_after_that_attempt_has_crashed() {
     for has_steps in [false, true] {
         let (lab, hold) = (step_faults::lab().await, Hold::default());
         let idempotency = match has_steps {
@@ -363,7 +363,7 @@ async fn a_webhook_gets_409_from_a_claim_and_runs_after_that_attempt_has_crashed
         }
         let service = BY_AMOUNT(anonymous(&lab, &idempotency));
         let early = service.process(event(10, 2)).await;
-        assert_eq!(problem(&early), (409, "in_progress".to_owned()));
+        assert_eq!(problem(&early), (503, "in_progress".to_owned()));
         assert_eq!(early.headers()["retry-after"], "5");
         assert_eq!(lab.take_report().outcome, Outcome::InProgress);
 
