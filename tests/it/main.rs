@@ -114,6 +114,8 @@ mod tower_layers;
 mod triggers;
 mod unchosen_key;
 mod unprotected;
+#[cfg(all(feature = "http", feature = "sqs-visibility"))]
+mod unread_record;
 mod update_mistakes;
 mod updates;
 #[cfg(feature = "sqs-visibility")]

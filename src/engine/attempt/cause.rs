@@ -207,13 +207,22 @@ fn caused_by(cause: Cause) -> Error {
     }
 }
 
+/// Returns the error for a handler's failure that may not count, because the work may be done (I9).
+///
+/// The failure is kept as text, and not as the source. A wrapper such as `anyhow::Error` hides this
+/// error but not its source, which would then choose a client's reply, or fail a message permanently.
 fn outcome_unread(cause: Cause) -> Error {
     let Cause::OutcomeUnread(errors) = cause else {
         return caused_by(cause);
     };
     let (failure, read) = *errors;
     let text = format!(
-        "the record could not be read ({read}), so the work may have been done before this failure"
+        "the record could not be read ({read}), so the work may have been done before this failure: {}",
+        panic::text_contained(&failure)
     );
-    Error::new(ErrorKind::Store, text).with_source(failure)
+    let error = Error::new(ErrorKind::Store, text);
+    #[cfg(feature = "sqs-visibility")]
+    let error = error.with_retry_after(failure.retry_after());
+    panic::drop_contained(failure, "the handler's error");
+    error
 }

@@ -59,8 +59,6 @@ pub(super) fn not_started(kind: ErrorKind) -> Reply {
 /// Returns the `Reply` that the user's handler or decoder returned as its error, if the client may
 /// get it.
 fn reply_in(error: &Error) -> Option<Reply> {
-    // I9. If the handler's error is only the source of a store error, its reply is not sent,
-    // because the work may have been done.
     let is_yours = matches!(
         error.kind(),
         ErrorKind::Handler | ErrorKind::PermanentHandler | ErrorKind::Decode
