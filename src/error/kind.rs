@@ -89,6 +89,11 @@ pub enum ErrorKind {
 }
 
 impl ErrorKind {
+    /// Returns whether the error is one that a handler or a closure has returned, permanent or not.
+    pub(crate) fn is_from_handler(self) -> bool {
+        matches!(self, Self::Handler | Self::PermanentHandler)
+    }
+
     /// Returns the kind in `snake_case`, for logs and metrics.
     pub fn as_str(self) -> &'static str {
         match self {

@@ -152,8 +152,10 @@ impl Function {
         if !self.is_first && self.row.has("a call in doubt") {
             time_out(&attempt).await.unwrap_err();
         }
-        done?;
-        Ok(Transaction::new())
+        match done {
+            Err(error) if self.row.has("marked permanent") => Err(HandlerError::permanent(error)),
+            done => done.map(|_| Transaction::new()).map_err(HandlerError::from),
+        }
     }
 
     async fn work(&self, body: &Value, attempt: Attempt) -> Result<Transaction, HandlerError> {

@@ -96,8 +96,9 @@ async fn withdrawals(lab: &Sandbox) -> Value {
 
 #[tokio::test]
 async fn a_client_is_not_rejected_although_its_write_is_applied() {
+    let permanent: Wrap = |error| HandlerError::permanent(anyhow::Error::from(error));
     for failure in [Failure::Declined, Failure::Mismatch] {
-        for (at, wrap) in WRAPS.into_iter().enumerate() {
+        for (at, wrap) in WRAPS.into_iter().chain([permanent]).enumerate() {
             let lab = start().await;
             let post = async |failure| {
                 let handler = Withdrawal::new(&lab, wrap, failure);

@@ -101,12 +101,7 @@ impl Cause {
         let (failure, earlier) = match take(self) {
             // A caller could take the handler's own error for the final answer, although an earlier
             // attempt may have done the work. No other error misleads in that way.
-            Self::Known(error)
-                if matches!(
-                    error.kind(),
-                    ErrorKind::Handler | ErrorKind::PermanentHandler
-                ) =>
-            {
+            Self::Known(error) if error.kind().is_from_handler() => {
                 (error, StoreError::unknown(NO_ANSWER))
             }
             Self::OutcomeUnread(errors) => *errors,

@@ -59,10 +59,7 @@ pub(super) fn not_started(kind: ErrorKind) -> Reply {
 /// Returns the `Reply` that the user's handler or decoder returned as its error, if the client may
 /// get it.
 fn reply_in(error: &Error) -> Option<Reply> {
-    let is_yours = matches!(
-        error.kind(),
-        ErrorKind::Handler | ErrorKind::PermanentHandler | ErrorKind::Decode
-    );
+    let is_yours = error.kind().is_from_handler() || error.kind() == ErrorKind::Decode;
     // S5. A client that got a reply while a call is in doubt would pay again. The handler may also have
     // mistaken the crate's error for the provider's answer.
     if !is_yours || error.steps().has_call_in_doubt() {
@@ -78,7 +75,7 @@ fn reply_in(error: &Error) -> Option<Reply> {
 /// Returns the kind of the error of a `run`, at any depth, if the client's request has caused that error
 /// and no call is in doubt.
 fn rejection_by_run(error: &Error) -> Option<ErrorKind> {
-    if error.kind() != ErrorKind::Handler || error.steps().has_call_in_doubt() {
+    if !error.kind().is_from_handler() || error.steps().has_call_in_doubt() {
         return None;
     }
     let run_error = error.nested()?;
@@ -141,7 +138,7 @@ pub(super) fn failed(error: &Error, key: KeyOrigin, now: SystemTime, documentati
         ),
         // The key of the `run` may be a business id, or be made from the request's key. So a new key
         // may meet the same mismatch, or may repeat the work.
-        ErrorKind::PayloadMismatch if error.kind() == ErrorKind::Handler => (
+        ErrorKind::PayloadMismatch if error.kind().is_from_handler() => (
             StatusCode::UNPROCESSABLE_ENTITY,
             "This operation was requested before with different values, and that request may have \
              taken effect. A retry with these values will not help, unless the earlier request is \
@@ -156,7 +153,7 @@ pub(super) fn failed(error: &Error, key: KeyOrigin, now: SystemTime, documentati
              stay the same with `fingerprint_at`, after which the keys that are already used are \
              no longer compared.",
         ),
-        ErrorKind::OtherOwner if error.kind() == ErrorKind::Handler => (
+        ErrorKind::OtherOwner if error.kind().is_from_handler() => (
             StatusCode::UNPROCESSABLE_ENTITY,
             "Another client has already requested an operation with the id that this request uses. \
              A retry will not help, unless that request is still running and then fails.",

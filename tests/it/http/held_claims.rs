@@ -211,3 +211,20 @@ async fn a_run_that_meets_the_claim_of_another_payload_gets_503_and_can_finish_l
         assert_eq!(balance(&lab).await, 90);
     }
 }
+
+#[tokio::test]
+async fn a_mismatch_that_the_handler_marks_permanent_is_final_only_once_the_run_is_completed() {
+    let lab = start().await;
+    let service = KEY_AT(crediting_in_a_run(&lab, HandlerError::permanent));
+    crash(&lab, &service).await;
+    assert_eq!(
+        problem(&post(&lab, &service, "e-2", 90).await),
+        in_progress(503)
+    );
+
+    lab.advance(PAST_THE_CLAIM);
+    lab.lose_reply(Request::Commit);
+    assert_eq!(post(&lab, &service, "e-1", 10).await.status(), 204);
+    assert_eq!(problem(&post(&lab, &service, "e-2", 90).await), mismatch());
+    assert_eq!(balance(&lab).await, 10);
+}

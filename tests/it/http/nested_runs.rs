@@ -6,7 +6,7 @@ use lambda_idempotency::http::{HttpRequest, Reply, Scope};
 use lambda_idempotency::{Attempt, Clock as _, Error, HandlerError, Idempotency};
 use serde_json::Value;
 
-use super::request;
+use super::{problem, request, request_for};
 use crate::support::{Lab, Wrapped};
 
 /// Why the inner `run` fails.
@@ -185,4 +185,41 @@ async fn the_reply_of_a_run_is_not_sent_while_a_call_is_in_doubt_at_any_level() 
 #[tokio::test]
 async fn the_mismatch_of_a_run_is_not_422_while_a_call_is_in_doubt_around_it() {
     assert_client_has_to_retry(Failure::Mismatch, &[Level::Handler, Level::OuterRun]).await;
+}
+
+#[tokio::test]
+async fn a_mismatch_or_another_owner_is_422_although_the_handler_marks_it_permanent() {
+    let lab = Lab::new().await;
+    let idempotency = lab.idempotency();
+    let for_runs = idempotency.clone();
+    let service = idempotency.http(move |request: HttpRequest<Value>| {
+        let idempotency = for_runs.clone();
+        async move {
+            let amount = &request.body["amount"];
+            let run = idempotency.run("order", amount, request.deadline(), async |_| Ok(()));
+            run.await.map(drop).map_err(HandlerError::permanent)
+        }
+    });
+    let service = service.scope(Scope::header("x-client").unwrap());
+    assert_eq!(
+        service
+            .process(request_for("k-1", "ana", 10))
+            .await
+            .status(),
+        204
+    );
+    for (client, amount, code, detail) in [
+        (
+            "ana",
+            20,
+            "payload_mismatch",
+            "Do not just send it with a new key",
+        ),
+        ("bo", 10, "other_owner", "Another client"),
+    ] {
+        let response = service.process(request_for("k-2", client, amount)).await;
+        assert_eq!(problem(&response), (422, code.to_owned()));
+        let body = String::from_utf8_lossy(response.body());
+        assert!(body.contains(detail), "{body}");
+    }
 }
