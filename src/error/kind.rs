@@ -54,6 +54,9 @@ pub enum ErrorKind {
     Deadline,
     /// Another attempt is working on this key. Try again later with the same key. By then, the
     /// other attempt has either completed the work or released the key.
+    ///
+    /// A `run` call also gets this kind if a `run` call around it has the same key. Trying again does
+    /// not help there: see `docs/run.md#choose-a-run-calls-key`.
     InProgress,
     /// The key was already used with a different payload. If both payloads describe the same
     /// business operation, compare fewer fields, but first read

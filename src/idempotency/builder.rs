@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::{Idempotency, Shared, switch};
 use crate::engine::{self, CompletedKeys, Engine};
 use crate::error::{Error, ErrorKind};
+use crate::message::steps::InstanceId;
 use crate::protocol::claim::Claim;
 use crate::protocol::record_id::check_consumer;
 use crate::protocol::retention::Retention;
@@ -478,6 +479,7 @@ impl IdempotencyBuilder {
         }
         Ok(Idempotency {
             shared: Arc::new(Shared {
+                instance: InstanceId::unique(),
                 engine: Engine {
                     store: self.store,
                     clock: self.clock,

@@ -28,6 +28,7 @@ pub(crate) use self::parked_duplicate::fail_if_parked;
 pub(crate) use self::subject::{Hints, KeyOrUnprotected};
 use crate::engine::{self, AttemptReport, Deadlines, Engine};
 use crate::error::Error;
+use crate::message::steps::InstanceId;
 use crate::protocol::machine::Mode;
 use crate::protocol::record_id::Namespace;
 use crate::protocol::retention::Retention;
@@ -60,6 +61,7 @@ pub struct Idempotency {
 
 /// The settings and the engine, shared by all messages and calls.
 pub(crate) struct Shared {
+    instance: InstanceId,
     pub(crate) engine: Engine,
     pub(crate) consumer: Arc<str>,
     /// The mode that the user has chosen. Work without a key may run in another one.

@@ -3,13 +3,15 @@
 use std::iter::successors;
 use std::sync::Arc;
 
-use super::StepContext;
+use super::{RunId, StepContext};
 
 /// This is known before the attempt, and never changes. The default is that of a message.
 #[derive(Clone, Default)]
 pub(crate) struct Lineage {
     /// For a `run` inside a handler or another `run`: the context of that handler or `run`.
     pub(super) parent: Option<Arc<StepContext>>,
+    /// The `run` that makes the attempt, unless a message or a request makes it.
+    pub(super) run: Option<Arc<RunId>>,
     /// The number of `run`s that the attempt's code is inside of.
     pub(super) depth: u8,
     /// The scope of the HTTP request that the attempt works for, which owns the `run`s inside it (I10).
@@ -26,11 +28,12 @@ impl Lineage {
         }
     }
 
-    pub(super) fn for_run(parent: Option<Arc<StepContext>>) -> Self {
+    pub(super) fn for_run(run: Arc<RunId>, parent: Option<Arc<StepContext>>) -> Self {
         let around = parent.as_ref().map(|parent| &parent.lineage);
         Self {
             depth: 1 + around.map_or(0, |around| around.depth),
             client: around.and_then(|around| around.client.clone()),
+            run: Some(run),
             parent,
         }
     }

@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 use futures_util::FutureExt as _;
 
 use super::run_failure::{Closure, FailedRun};
-use super::{Lineage, ParkedAge, RunFailure, StepBlocked, StepContext, StepName, labels};
+use super::{Lineage, ParkedAge, RunFailure, RunId, StepBlocked, StepContext, StepName, labels};
 use crate::error::{Error, ErrorKind};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::retention::Retention;
@@ -163,13 +163,31 @@ impl StepContext {
     }
 }
 
+/// Fails if the current task is inside a `run` with this id. That `run` is in progress even if it has
+/// made no claim, and its writes would be dropped as a duplicate if the inner one completed the record.
+///
+/// Call this before [`OpenRun::begin`]. The handlers around an open `run` would take its failure for
+/// that of a `run` whose steps they have to finish (S4.8).
+pub(crate) fn refuse_key_of_outer_run(id: &RunId) -> Result<(), Error> {
+    let has_id = |context: &StepContext| context.lineage.run.as_deref() == Some(id);
+    let is_inside = CURRENT_HANDLER.try_with(|current| current.ancestors().any(has_id));
+    if is_inside.unwrap_or(false) {
+        return Err(Error::new(
+            ErrorKind::InProgress,
+            "the `run` call was not begun, because a `run` call around it has the same key, so \
+             calling again does not help. More: docs/run.md#choose-a-run-calls-key",
+        ));
+    }
+    Ok(())
+}
+
 /// A guard that lives as long as one call to `run`, and reports its outcome to the surrounding
 /// handlers. If the `run` is dropped after a step, none of those handlers commits (S4.7).
 pub(crate) struct OpenRun<'a> {
     lineage: Lineage,
     /// The context of the `run`'s own closure. It is set once the closure starts.
     inner: OnceLock<Arc<StepContext>>,
-    record_id: String,
+    id: Arc<RunId>,
     /// The table of the `run`'s record, if its store has one.
     table: Option<&'a str>,
     /// The failure that is reported to the handler on drop. Until the `run` ends, this is the failure
@@ -185,14 +203,15 @@ impl<'a> OpenRun<'a> {
     /// Begins a `run`. Fails if it is inside too many other `run`s, or if the surrounding handler
     /// may make no more calls, for example because it has dropped a running step (S4.6, S8.1).
     pub(crate) async fn begin(
-        record_id: String,
+        id: RunId,
         table: Option<&'a str>,
         has_steps: bool,
     ) -> Result<Self, StepBlocked> {
+        let id = Arc::new(id);
         let mut run = Self {
-            lineage: Lineage::for_run(CURRENT_HANDLER.try_get().ok()),
+            lineage: Lineage::for_run(Arc::clone(&id), CURRENT_HANDLER.try_get().ok()),
             inner: OnceLock::new(),
-            record_id,
+            id,
             table,
             failure: None,
             has_steps,
@@ -201,7 +220,7 @@ impl<'a> OpenRun<'a> {
         let _ = CURRENT_STEP_CALL.try_with(|call| call.has_run.set(true));
         if let Some(parent) = &run.lineage.parent {
             parent.yield_if_needed().await;
-            run.failure = parent.with_state(|state| state.failed_runs.remove(&run.record_id));
+            run.failure = parent.with_state(|state| state.failed_runs.remove(run.record_id()));
             // S4.9. An interrupted `run` blocks the handler's new calls. Suppose that two `run`s were
             // interrupted: each would block the retry of the other. So the retry of such a `run` is
             // blocked only by what no retry can repair.
@@ -226,7 +245,7 @@ impl<'a> OpenRun<'a> {
     }
 
     pub(crate) fn record_id(&self) -> &str {
-        &self.record_id
+        &self.id.record_id
     }
 
     /// If a surrounding `run` reprocesses a stream record that was parked so long ago that a record
@@ -286,9 +305,9 @@ impl<'a> OpenRun<'a> {
                 )
             });
         if is_reached && let Some(parent) = &self.lineage.parent {
-            parent.reach_run(self.table, &self.record_id);
+            parent.reach_run(self.table, self.record_id());
             if error.is_none() {
-                parent.complete_run(self.table, &self.record_id);
+                parent.complete_run(self.table, self.record_id());
             }
         }
     }
@@ -351,7 +370,11 @@ impl Drop for OpenRun<'_> {
         let dropped = (self.is_open && inner.is_some()).then_some(RunFailure::MaybeApplied);
         if let Some((parent, failure)) = self.lineage.parent.as_ref().zip(self.failure.max(dropped))
         {
-            parent.with_state(|state| state.failed_runs.insert(self.record_id.clone(), failure));
+            parent.with_state(|state| {
+                state
+                    .failed_runs
+                    .insert(self.record_id().to_owned(), failure)
+            });
         }
         if !self.is_open {
             return;
