@@ -2,6 +2,7 @@
 //! messages and copies, and beside the old code.
 
 use lambda_idempotency::SqsService;
+use lambda_idempotency::http::HttpService;
 use lambda_idempotency_testing::sqs::{self, SqsMessage};
 use lambda_idempotency_testing::{Sandbox, TestError};
 use serde_json::Value;
@@ -15,6 +16,28 @@ pub enum Rollout {
     Overlapping,
     /// The recipe stops the function, and waits for its running invocations.
     Stopped,
+}
+
+/// A service that can get the messages of a case.
+pub trait Receiver {
+    /// Delivers the message once, and returns whether its sender would deliver it again.
+    async fn fails(&self, sandbox: &Sandbox, message: &SqsMessage) -> bool;
+}
+
+impl<B: Send + 'static> Receiver for SqsService<B> {
+    async fn fails(&self, sandbox: &Sandbox, message: &SqsMessage) -> bool {
+        let deliveries = sandbox.deliver(self, [message]).await;
+        !deliveries.coming_back().is_empty()
+    }
+}
+
+/// A webhook gets the message's body, from a sender that retries until it gets a 2xx status.
+impl<B: Send + 'static> Receiver for HttpService<B> {
+    async fn fails(&self, sandbox: &Sandbox, message: &SqsMessage) -> bool {
+        let request = http::Request::post("/events").body(message.body().to_owned());
+        let response = sandbox.invoke(self.process(request.unwrap())).await;
+        response.is_none_or(|response| !response.status().is_success())
+    }
 }
 
 /// Who gets which message. The numbers are positions in the list of bodies.
@@ -36,11 +59,11 @@ pub struct Case {
 ///
 /// Each case has its own sandbox, whose tables have the key `id`. `old` can seed them. Three bodies
 /// give up to 49 cases, and four give up to 261.
-pub async fn in_use<Old: Send + 'static, New: Send + 'static>(
+pub async fn in_use<Old: Receiver, New: Receiver>(
     tables: &[&str],
     bodies: &[Value],
-    old: impl AsyncFn(&Sandbox) -> Result<SqsService<Old>, TestError>,
-    deploy: impl AsyncFn(&Sandbox) -> Result<SqsService<New>, TestError>,
+    old: impl AsyncFn(&Sandbox) -> Result<Old, TestError>,
+    deploy: impl AsyncFn(&Sandbox) -> Result<New, TestError>,
     rollout: Rollout,
     is_right: impl AsyncFn(&Sandbox, usize) -> Result<bool, TestError>,
 ) -> Result<Vec<Case>, TestError> {
@@ -69,7 +92,7 @@ pub async fn in_use<Old: Send + 'static, New: Send + 'static>(
         let dead_letters = retry(&sandbox, &new, failed).await;
         for message in &messages {
             // The copy of a message that still fails is not counted again.
-            let _ = sandbox.deliver(&new, [&message.sent_again()]).await;
+            new.fails(&sandbox, &message.sent_again()).await;
         }
         if !is_right(&sandbox, dead_letters).await? {
             wrong.push(case);
@@ -79,21 +102,16 @@ pub async fn in_use<Old: Send + 'static, New: Send + 'static>(
 }
 
 /// Returns the message if it has failed.
-async fn deliver<'m, B: Send + 'static>(
+async fn deliver<'m>(
     sandbox: &Sandbox,
-    service: &SqsService<B>,
+    service: &impl Receiver,
     message: &'m SqsMessage,
 ) -> Option<&'m SqsMessage> {
-    let deliveries = sandbox.deliver(service, [message]).await;
-    (!deliveries.coming_back().is_empty()).then_some(message)
+    service.fails(sandbox, message).await.then_some(message)
 }
 
 /// Redelivers messages as often as the templates' queues do, and counts those that still fail.
-async fn retry<B: Send + 'static>(
-    sandbox: &Sandbox,
-    service: &SqsService<B>,
-    mut failed: Vec<&SqsMessage>,
-) -> usize {
+async fn retry(sandbox: &Sandbox, service: &impl Receiver, mut failed: Vec<&SqsMessage>) -> usize {
     for _ in 0..4 {
         sandbox.advance(3 * MINUTE);
         for message in std::mem::take(&mut failed) {

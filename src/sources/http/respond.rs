@@ -337,8 +337,9 @@ fn check(transaction: &Transaction<Reply>) -> Result<(), WorkError> {
         {
             let error = format!(
                 "the write to the table {:?} is a version guard, which an HTTP handler can't use, \
-                 even with `if_stale`. Give the write a condition instead, and add an `or_else` \
-                 that has its own reply",
+                 even with `if_stale`. Commit it in a `run` call with the key \
+                 `request.downstream_key(\"save\")`, together with each write that depends on it, and \
+                 then return the reply. More: docs/http.md#use-a-version-guard",
                 guard.table()
             );
             return Err(TransactionError::new(error).into());

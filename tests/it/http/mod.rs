@@ -4,6 +4,7 @@ mod answers;
 mod bad_input;
 mod deployments;
 mod gateways;
+mod guards;
 mod held_claims;
 mod keys;
 mod methods;

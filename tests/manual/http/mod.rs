@@ -1,5 +1,6 @@
 //! The programs of `docs/http.md`.
 
+mod guards;
 mod rejections;
 mod routes;
 mod runs;

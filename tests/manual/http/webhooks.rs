@@ -69,7 +69,9 @@ fn webhook(builder: IdempotencyBuilder, clients: Clients) -> Result<HttpService<
     service.fingerprint_at("/data")
 }
 
-async fn save_by_version(request: HttpRequest<Value>) -> Result<Transaction, HandlerError> {
+pub(super) async fn save_by_version(
+    request: HttpRequest<Value>,
+) -> Result<Transaction, HandlerError> {
     let event = request.body;
     let subscription = &event["data"]["object"];
     let save = Update::of("subscriptions")
