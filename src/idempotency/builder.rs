@@ -506,6 +506,8 @@ impl IdempotencyBuilder {
                 fallback_deadline: self.fallback_deadline,
                 is_disabled: switch::is_disabled(),
                 deadline_warning: Once::new(),
+                #[cfg(feature = "sqs")]
+                comparison_warning: Once::new(),
             }),
         })
     }

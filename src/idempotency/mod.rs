@@ -76,6 +76,9 @@ pub(crate) struct Shared {
     pub(crate) is_disabled: bool,
     /// Makes sure that the warning about an implausible deadline is logged only once.
     pub(crate) deadline_warning: Once,
+    /// Makes sure that the warning about a retention too short to compare bodies is logged only once.
+    #[cfg(feature = "sqs")]
+    comparison_warning: Once,
 }
 
 impl Idempotency {

@@ -12,6 +12,8 @@ use tracing::Span;
 use super::Shared;
 use crate::engine::{self, AttemptReport, CommittedWrites, Protection, Success};
 use crate::error::{Error, ErrorKind};
+#[cfg(feature = "sqs")]
+use crate::protocol::fingerprint::Comparison;
 use crate::protocol::fingerprint::Fingerprints;
 use crate::protocol::machine::Mode;
 use crate::protocol::owner::Owners;
@@ -130,11 +132,22 @@ impl Shared {
         self.keeps_records().then_some(self.retention)
     }
 
-    /// Fails if only a short retention turns the default comparison off. A user who has called
-    /// `fingerprint_except` expects all other fields to be compared.
+    /// Warns once if only a short retention turns the default `comparison` off. Fails instead if the
+    /// user has called `fingerprint_except`, and so expects all other fields to be compared.
     #[cfg(feature = "sqs")]
-    pub(crate) fn require_retention_to_compare(&self) -> Result<(), Error> {
+    pub(crate) fn check_retention_to_compare(&self, comparison: &Comparison) -> Result<(), Error> {
         if self.retention >= Retention::QUEUE_MAX || !self.keeps_records() {
+            return Ok(());
+        }
+        if !comparison.has_exceptions() {
+            self.comparison_warning.call_once(|| {
+                tracing::warn!(
+                    "bodies are not compared with a retention below 14 days, so a corrected message \
+                     with a completed key is deleted as a duplicate. If any body with the key will \
+                     do, call `without_fingerprint()`. Otherwise increase the retention, unless \
+                     your keys recur on purpose. More: docs/keys.md#choose-what-is-compared"
+                );
+            });
             return Ok(());
         }
         Err(Error::new(

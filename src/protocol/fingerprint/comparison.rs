@@ -52,6 +52,12 @@ impl Comparison {
         }
     }
 
+    /// Returns whether this is the default comparison, with or without exceptions.
+    #[cfg(feature = "sqs")]
+    pub(crate) fn is_default(&self) -> bool {
+        matches!(self, Self::Read { .. })
+    }
+
     /// Returns whether `fingerprint_except` is in effect.
     #[cfg(feature = "sqs")]
     pub(crate) fn has_exceptions(&self) -> bool {

@@ -122,9 +122,9 @@ impl<B: Send + 'static> EventAdapter<B> {
         self.needs_key && !self.is_key_set && event.sender == Sender::Pipe(PipeSource::Queue)
     }
 
-    /// Returns whether `fingerprint_except` applies to the event only if the retention is long enough.
-    pub(super) fn exceptions_need_retention(&self, event: &Event) -> bool {
-        self.comparison.has_exceptions() && self.has_producer_key(event) && !event.is_from_stream()
+    /// Returns whether the default comparison applies to the event only if the retention is long enough.
+    pub(super) fn comparison_needs_retention(&self, event: &Event) -> bool {
+        self.comparison.is_default() && self.has_producer_key(event) && !event.is_from_stream()
     }
 
     fn has_producer_key(&self, event: &Event) -> bool {

@@ -390,9 +390,9 @@ impl<B: Send + 'static> EventService<B> {
         if matches!(self.processor.adapter.comparison, Comparison::Chosen(_)) {
             shared.require_records("a fingerprint")?;
         }
-        let needs_retention = |event| self.processor.adapter.exceptions_need_retention(event);
+        let needs_retention = |event| self.processor.adapter.comparison_needs_retention(event);
         if events.iter().flatten().any(needs_retention) {
-            shared.require_retention_to_compare()?;
+            shared.check_retention_to_compare(&self.processor.adapter.comparison)?;
         }
         if shared.needs_keys() && !self.processor.adapter.is_key_set {
             read::refuse_table_changes(&events)?;

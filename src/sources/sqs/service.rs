@@ -494,8 +494,8 @@ impl<B: Send + 'static> SqsService<B> {
         if adapter.key.place().is_some_and(Key::is_powertools) {
             shared.require_retention()?;
         }
-        if adapter.comparison.has_exceptions() && adapter.has_producer_key() {
-            shared.require_retention_to_compare()?;
+        if adapter.comparison.is_default() && adapter.has_producer_key() {
+            shared.check_retention_to_compare(&adapter.comparison)?;
         }
         Ok(())
     }

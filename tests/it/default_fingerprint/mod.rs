@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use self::End::{Completed, Duplicate, Mismatch};
+use crate::support::Logs;
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -216,6 +217,50 @@ async fn nothing_is_compared_for_an_id_of_aws_a_short_retention_or_a_pointer()
             .await;
         assert_eq!(ends, [Completed, Duplicate]);
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_idempotency_warns_once_if_only_its_retention_turns_the_comparison_off()
+-> Result<(), TestError> {
+    type Choose = fn(SqsService<Payment>) -> SqsService<Payment>;
+    let cases: [(_, Choose, _); 6] = [
+        (7, |service| service, 1),
+        (13, |service| service, 1),
+        (14, |service| service, 0),
+        (7, |service| service.without_fingerprint(), 0),
+        (7, |service| service.fingerprint_at("/amount").unwrap(), 0),
+        (7, |service| service.key(Key::message_id()), 0),
+    ];
+    for shop in Shop::in_each_mode().await? {
+        for (at, (days, choose, warnings)) in cases.into_iter().enumerate() {
+            let builder = shop.builder().retention(Retention::days(days));
+            let idempotency = builder.consumer(at.to_string()).build()?;
+            let logs = Logs::listen();
+            for idempotency in [idempotency.clone(), idempotency] {
+                let service = choose(shop.keyed(idempotency.sqs(count)));
+                shop.ends(&service, [payment(40, 1), payment(40, 2)]).await;
+            }
+            let text = logs.text();
+            let mut levels = logs.levels();
+            levels.retain(|level| *level != tracing::Level::INFO);
+            assert_eq!(levels, vec![tracing::Level::WARN; warnings], "{at}: {text}");
+            for words in [
+                "deleted as a duplicate",
+                "`without_fingerprint()`",
+                "recur on purpose",
+            ] {
+                assert_eq!(text.matches(words).count(), warnings, "{at}: {text}");
+            }
+        }
+    }
+
+    let shop = Shop::new(Claim::ByVersion, false).await?;
+    let idempotency = shop.builder().retention(Retention::days(7)).build()?;
+    let service = shop.keyed(idempotency.sqs(async |_: Message<Payment>| Ok(())));
+    let logs = Logs::listen();
+    shop.ends(&service, [payment(40, 1)]).await;
+    assert!(!logs.text().contains("below 14 days"));
     Ok(())
 }
 

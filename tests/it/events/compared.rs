@@ -322,6 +322,26 @@ async fn a_pipe_from_a_stream_compares_with_any_retention() {
 }
 
 #[tokio::test]
+async fn a_short_retention_is_logged_once_and_not_for_an_id_of_aws_or_a_stream() {
+    let lab = Lab::new().await;
+    let short = lab.builder().retention(Retention::days(7)).build().unwrap();
+    let by_id = short.event(async |_: Message<Value, Event>| Ok(()));
+    let by_key = by_id.clone().key_by(|_| "p-1".to_owned());
+    let pipe = by_id.clone().pipe().key_by(|_| "p-2".to_owned());
+    let logs = Logs::listen();
+    for (service, event, end, warnings) in [
+        (&by_id, sns(1, &over(10)), PAID, 0),
+        (&pipe, streamed("aws:kinesis", 1, &over(10)), PAID, 0),
+        (&by_key, sns(2, &over(10)), PAID, 1),
+        (&by_key, sns(3, &over(90)), DUPLICATE, 1),
+    ] {
+        assert_eq!(end_of(&lab, service, &event).await, end);
+        let text = logs.text();
+        assert_eq!(text.matches("below 14 days").count(), warnings, "{text}");
+    }
+}
+
+#[tokio::test]
 async fn an_exception_with_a_short_retention_refuses_all_events_but_those_of_a_stream() {
     let lab = Lab::new().await;
     let short = lab
