@@ -88,7 +88,8 @@ def conditions(bank: Bank) -> Finding:
         ("digit >= :v", one, False),
         ("NOT (gone < :v)", one, True),
         ("size(gone) <> :v", one, True),
-        ("size(n) = :v", one, False),
+        ("size(n) < :v", one, False),
+        ("gone = lost OR n <> :v", one, False),
         ("size(emoji) = :v", {"N": "2"}, True),
         ("contains(ns, :v)", one, True),
         ("contains(l, :v)", {"M": {"a": one}}, True),
@@ -102,7 +103,9 @@ def conditions(bank: Bank) -> Finding:
         check |= {"ConditionExpression": condition, "ExpressionAttributeValues": {":v": value}}
         writes = [{"ConditionCheck": check}, {"Put": put(bank, "other")}]
         answer = answer_to(bank.stack.dynamodb.transact_write_items, TransactItems=writes)
-        return {"written": True, "TransactionCanceledException: ConditionalCheckFailed, None": False}.get(answer, answer)
+        return {"written": True, "TransactionCanceledException: ConditionalCheckFailed, None": False}.get(
+            answer, answer
+        )
 
     found = {condition: value_of(condition, value) for condition, value, _ in expected}
     different = {condition: found[condition] for condition, _, holds in expected if found[condition] != holds}

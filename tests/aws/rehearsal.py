@@ -28,7 +28,7 @@ from stack import BY_HAND, WORK
 SCRIPT = ROOT / "tests/aws/run.sh"
 # What each emulator can't show. Everything else has to pass.
 NOT_SHOWN = {
-    "ministack": {"conflicts", "grouped_claims"},
+    "ministack": {"conditions", "conflicts", "grouped_claims"},
     "LocalStack": {"conflicts", "failure_metric", "grouped_claims", "redrive_id", "sequence_numbers"},
 }
 

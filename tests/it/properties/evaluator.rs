@@ -91,13 +91,18 @@ fn values() -> Item {
     values
 }
 
+/// Generates each kind of predicate, except those on which the emulators disagree with each other.
+/// The last test has those.
 fn predicates() -> impl Strategy<Value = String> {
     let path = || select(PATHS);
     let value = || select([ORDERED, UNORDERED].concat());
+    let sized = &[
+        "s", "emoji", "b", "ss", "ns", "bs", "l", "m", "l[2]", "gone",
+    ][..];
     let operand = || {
         prop_oneof![
             3 => path().prop_map(str::to_owned),
-            1 => path().prop_map(|path| format!("size({path})")),
+            1 => select(sized).prop_map(|path| format!("size({path})")),
         ]
     };
     let equality = || select(&["=", "<>"][..]);
@@ -112,20 +117,29 @@ fn predicates() -> impl Strategy<Value = String> {
     );
     // DynamoDB rejects a comparison of an attribute with itself.
     let two_paths = (path(), path()).prop_filter("one path", |(left, right)| left != right);
-    let prefix = select(&[":a", ":ab", ":digit", ":byte", ":bytes"][..]);
+    let prefixed = prop_oneof![
+        (
+            select(&["s", "digit", "l[0]", "gone"][..]),
+            select(&[":a", ":ab", ":digit"][..])
+        ),
+        (select(&["b", "gone"][..]), select(&[":byte", ":bytes"][..])),
+    ];
+    let contained = (path(), value()).prop_filter("disputed", |&(whole, part)| {
+        whole != "b" && (whole, part) != ("ns", ":one_0")
+    });
     prop_oneof![
         (operand(), equality(), value()).prop_map(|(a, is, b)| format!("{a} {is} {b}")),
         (operand(), ordering(), select(ORDERED)).prop_map(|(a, is, b)| format!("{a} {is} {b}")),
         (operand(), ordering(), select(ORDERED)).prop_map(|(a, is, b)| format!("{b} {is} {a}")),
         (two_paths, prop_oneof![equality(), ordering()])
-            .prop_map(|((a, b), is)| format!("{a} {is} {b}")),
+            .prop_map(|((a, b), is)| format!("attribute_exists({a}) AND {a} {is} {b}")),
         (operand(), bounds).prop_map(|(a, bounds)| format!("{a} BETWEEN {bounds}")),
         (operand(), value(), value()).prop_map(|(a, b, c)| format!("{a} IN ({b}, {c})")),
         path().prop_map(|a| format!("attribute_exists({a})")),
         path().prop_map(|a| format!("attribute_not_exists({a})")),
         (path(), select(TYPES)).prop_map(|(a, name)| format!("attribute_type({a}, :{name})")),
-        (path(), prefix).prop_map(|(a, prefix)| format!("begins_with({a}, {prefix})")),
-        (path(), value()).prop_map(|(a, part)| format!("contains({a}, {part})")),
+        prefixed.prop_map(|(a, prefix)| format!("begins_with({a}, {prefix})")),
+        contained.prop_map(|(a, part)| format!("contains({a}, {part})")),
     ]
 }
 
@@ -232,9 +246,8 @@ async fn the_crate_and_dynamodb_agree_on_the_rare_true_conditions() {
         "size(emoji) = :two",
         "size(m) = n",
         "contains(s, :a)",
-        "contains(b, :byte)",
         "contains(ss, :ab)",
-        "contains(ns, :one_0)",
+        "contains(ns, :one)",
         "contains(bs, :bytes)",
         "contains(l, :one_0)",
         "contains(l, :m)",
@@ -243,6 +256,24 @@ async fn the_crate_and_dynamodb_agree_on_the_rare_true_conditions() {
         "#dotted BETWEEN :one_0 AND :two",
         "digit <> :one",
         "big > :nine",
+    ]);
+    let found = disagreements(&lab_with_items().await, &conditions).await;
+    assert_eq!(found, (Vec::new(), conditions.len()));
+}
+
+/// ministack answers most of these differently. `tests/aws` asks DynamoDB itself.
+#[tokio::test]
+async fn the_crate_and_dynamodb_agree_where_the_emulators_do_not() {
+    let conditions = strings(&[
+        "gone <> m.gone",
+        "NOT (gone = m.gone)",
+        "NOT (size(n) < :one)",
+        "NOT (size(yes) < :one)",
+        "NOT (begins_with(n, :digit))",
+        "NOT (begins_with(b, :a))",
+        "contains(b, :byte)",
+        "NOT (contains(b, :a))",
+        "contains(ns, :one_0)",
     ]);
     let found = disagreements(&lab_with_items().await, &conditions).await;
     assert_eq!(found, (Vec::new(), conditions.len()));
