@@ -42,7 +42,7 @@ impl Write {
         let mut values = own.values.cloned().unwrap_or_default();
         let opposites = failed
             .iter()
-            .filter_map(|failed| negate(failed.expressions(), &mut names, &mut values));
+            .filter_map(|failed| negate(failed.expressions(), own, &mut names, &mut values));
         let parts = own.condition.map(parenthesized).into_iter();
         let joined = Vec::from_iter(parts.chain(opposites)).join(" AND ");
         if own.condition.is_none() || is_within_limits(&joined) {
@@ -51,6 +51,10 @@ impl Write {
         if own.condition.is_some() {
             // DynamoDB does not say which part of a condition was false.
             self.ask_for_the_stored_item();
+        }
+        if self.key().is_none() {
+            // With its key, a put can keep the lock of its item.
+            self.put_key = failed.iter().find_map(Self::key).cloned().map(Box::new);
         }
         self.opposites = Some(Arc::new(Opposites { given, failed }));
     }
@@ -71,9 +75,11 @@ fn parenthesized(condition: &str) -> String {
 }
 
 /// Returns the opposite of the condition of `failed`, and adds its placeholders to `names` and
-/// `values`. It adds no others, because DynamoDB refuses an unused placeholder.
+/// `values`, which belong to the expressions `own`. It adds no others, because DynamoDB refuses an unused
+/// placeholder.
 fn negate(
     failed: Expressions<'_>,
+    own: Expressions<'_>,
     names: &mut HashMap<String, String>,
     values: &mut Item,
 ) -> Option<String> {
@@ -82,8 +88,8 @@ fn negate(
     let mut copied_to = 0;
     for token in Lexer::new(condition, Language::Condition) {
         let placeholder = match token.kind {
-            TokenKind::NamePlaceholder => copy_placeholder(token.text, failed.names, names),
-            TokenKind::ValuePlaceholder => copy_placeholder(token.text, failed.values, values),
+            TokenKind::NamePlaceholder => copy_placeholder(token.text, failed.names, own, names),
+            TokenKind::ValuePlaceholder => copy_placeholder(token.text, failed.values, own, values),
             _ => continue,
         };
         copy.push_str(condition.get(copied_to..token.start)?);
@@ -95,18 +101,28 @@ fn negate(
 }
 
 /// Copies a placeholder from `source` to `target`, and returns its name there. The name changes only
-/// if `target` already uses it with a different meaning.
+/// if `target` gives it a different meaning, or if the expressions `own` use it without defining it.
+/// DynamoDB must still reject that mistake.
 fn copy_placeholder<V: Clone + PartialEq>(
     placeholder: &str,
     source: Option<&HashMap<String, V>>,
+    own: Expressions<'_>,
     target: &mut HashMap<String, V>,
 ) -> String {
     let mut name = placeholder.to_owned();
     let Some(meaning) = source.and_then(|source| source.get(placeholder)) else {
         return name;
     };
+    let is_taken = |name: &str| match target.get(name) {
+        Some(other) => other != meaning,
+        None => own
+            .update
+            .iter()
+            .chain(&own.condition)
+            .any(|text| text.contains(name)),
+    };
     let mut number = 0_usize;
-    while target.get(&name).is_some_and(|other| other != meaning) {
+    while is_taken(&name) {
         // Only the `#` or `:` stays, because a suffix could make the name too long for DynamoDB.
         name.truncate(1);
         name.push_str("failed");

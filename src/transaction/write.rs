@@ -60,7 +60,8 @@ pub struct Write {
     action: Box<TransactWriteItem>,
     /// What a false condition means, if the handler has said so.
     mark: Option<Mark>,
-    /// The primary key of a put, if the handler has named its attributes.
+    /// The primary key of a put, if the handler has named its attributes, or if a failed write on its
+    /// item has shown them.
     pub(crate) put_key: Option<Box<Item>>,
     /// The item that the `save` of a snapshot leaves, if its action is not a put.
     pub(crate) saved_item: Option<Box<Item>>,

@@ -75,6 +75,21 @@ async fn a_batch_on_one_item_counts_each_message_once_although_replies_are_lost(
     assert_100_are_counted(&lab).await;
 }
 
+/// The builder knows no key attributes, so only the failed update shows which item the put writes.
+#[tokio::test]
+async fn a_put_in_an_alternative_keeps_the_lock_of_the_failed_update() {
+    let lab = lab().await;
+    let add = account(&lab, "a").increment("balance", 1);
+    let add = Transaction::new().write(add.when("balance < :five").value(":five", 5));
+    let first = serde_json::json!({ "id": "a", "balance": 1 });
+    let transaction = add.or_else(Transaction::new().put(&lab.tables.accounts, first));
+    let count = move |_: Message<u32>| ready(Ok(transaction.clone()));
+    let service = lab.idempotency().sqs(count);
+    assert!(lab.failures(&service, numbers(0..23)).await.is_empty());
+    assert_eq!(lab.balance("a").await, 3);
+    assert_eq!((take_commits(&lab), lab.wire.conflicts()), (28, 0));
+}
+
 #[tokio::test]
 async fn one_throttled_rejection_fails_no_other_message() {
     let lab = lab_with(ManualClock::driven()).await;

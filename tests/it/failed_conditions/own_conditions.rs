@@ -219,3 +219,20 @@ async fn an_amount_in_a_string_still_fails_the_own_condition_loudly() {
     assert!(error.to_string().contains("two amounts"), "{error}");
     assert_eq!(rejected(&lab).await, 0);
 }
+
+#[tokio::test]
+async fn a_write_does_not_borrow_a_forgotten_value_from_the_failed_condition() {
+    for condition in [None, Some("attribute_exists(id)".to_owned())] {
+        let lab = start(Mode::ClaimFirst).await;
+        seed_period(&lab, TODAY, 5).await;
+        let update = lab.client().update_item().table_name("items");
+        let update = update.key("id", text("page"));
+        let forgetful = update
+            .update_expression("ADD hits :quota")
+            .set_condition_expression(condition);
+        let chain = add_below(5).or_else(Transaction::new().write(forgetful));
+        let error = commit(&lab, chain).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::Commit, "{error}");
+        assert_eq!(hits(&lab).await, 5);
+    }
+}
