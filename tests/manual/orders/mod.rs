@@ -1,6 +1,7 @@
 //! The programs of `docs/run.md#reserve-charge-confirm`: a copy of the first function of `templates/orders`, and what
 //! that project's README adds for its dead letters.
 
+mod flows;
 mod payload;
 mod payments;
 

@@ -4,6 +4,7 @@
 mod call_again;
 mod dead_letters;
 mod desk;
+mod drain;
 #[path = "../../../../templates/orders/src/orders.rs"]
 mod handler;
 mod incidents;

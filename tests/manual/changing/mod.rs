@@ -1,5 +1,7 @@
 //! The programs of `docs/changing.md`.
 
+mod flows;
+
 use lambda_idempotency::stream::{KinesisRecord, StreamEvent};
 use lambda_idempotency::{
     Claim, HandlerError, Key, Message, Outcome, SqsService, Transaction, Update,
