@@ -114,8 +114,9 @@ async fn a_panic_or_a_timeout_keeps_its_reason_if_the_record_can_not_be_read() {
 async fn after_a_failed_handler_the_record_is_read_for_the_whole_retry_time() {
     let lab = Lab::claiming_at_commit().await;
     let idempotency = lab.idempotency();
+    let other_function = lab.idempotency();
     let fails_because_it_is_done = async || {
-        lab.pay(&idempotency).await.unwrap();
+        lab.pay(&other_function).await.unwrap();
         let end = lab.clock.now() + Duration::from_secs(15);
         lab.wire.until(end, "GetItem", Fault::Throttled);
         Err(HandlerError::from("the balance is too low"))
