@@ -31,7 +31,7 @@ struct Order {
 
 impl Order {
     /// Returns the order as the template's functions take it.
-    fn of_the_template(&self) -> super::Order {
+    fn for_the_template(&self) -> super::Order {
         super::Order {
             order_id: self.order_id.clone(),
             sku: self.sku.clone(),
@@ -65,7 +65,7 @@ impl Handler<Order> for NewShop {
 
 impl NewShop {
     async fn is_reserved(&self, message: &Message<Order>) -> Result<bool, HandlerError> {
-        let order = &message.body.of_the_template();
+        let order = &message.body.for_the_template();
         let (id, goods) = (order.order_id.as_str(), (&order.sku, order.quantity));
         let work = |_| async { Ok(reserve(order)) };
         let done = self.idempotency.run(id, &goods, message.deadline(), work);
@@ -99,8 +99,8 @@ impl NewShop {
 
 fn close(order: &Order, payment: Payment) -> Transaction {
     match payment {
-        Payment::Paid { charge_id, .. } => confirm(&order.of_the_template(), &charge_id),
-        Payment::Declined => give_back(&order.of_the_template()),
+        Payment::Paid { charge_id, .. } => confirm(&order.for_the_template(), &charge_id),
+        Payment::Declined => give_back(&order.for_the_template()),
     }
 }
 
@@ -291,7 +291,7 @@ async fn each_order_is_charged_once_with_the_amount_of_its_flow() -> Result<(), 
 
 #[tokio::test]
 #[ignore = "long: `.ci/run sizes` runs it"]
-async fn each_order_is_charged_once_in_ten_more_hand_overs() -> Result<(), TestError> {
+async fn each_order_is_charged_once_in_more_hand_overs() -> Result<(), TestError> {
     assert_hand_overs_are_right(1..6).await
 }
 
@@ -315,7 +315,12 @@ async fn an_old_message_is_stuck_on_the_new_path_and_fails_on_an_error() -> Resu
         let delivered = sandbox
             .deliver(&new_version(&sandbox, flow)?, [&message])
             .await;
-        let error = delivered.reports()[0].error.clone().unwrap_or_default();
+        delivered.assert_all(Outcome::Failed);
+        let error = delivered
+            .reports()
+            .last()
+            .and_then(|last| last.error.clone());
+        let error = error.unwrap_or_default();
         assert!(error.contains(cause), "{error}");
     }
     Ok(())
