@@ -208,5 +208,5 @@ fn an_alternative_is_committed_only_while_the_failed_conditions_on_its_item_are_
         prop_assert_eq!(stored, counters);
         Ok(())
     };
-    check(40, &cases, async {}, |made, case| property(made, case));
+    check(40, &cases, async {}, property);
 }
