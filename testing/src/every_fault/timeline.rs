@@ -75,6 +75,15 @@ impl Timeline {
         })
     }
 
+    /// Returns the name of each step that has saved its result.
+    pub(super) fn steps(&self) -> impl Iterator<Item = String> {
+        let events = self.0.iter().flat_map(|section| &section.events);
+        events.filter_map(|event| match event {
+            Event::Request(sent) if !sent.is_label() => step_name(sent),
+            _ => None,
+        })
+    }
+
     /// Notes that the last delivery had a message that the producer has sent again.
     pub(super) fn note_copy(&mut self) {
         if let Some(last) = self.0.last_mut() {

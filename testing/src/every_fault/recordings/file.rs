@@ -6,9 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
+use aws_smithy_types::date_time::{DateTime, Format};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use sha2::{Digest as _, Sha256};
 
 use crate::TestError;
 use crate::failure::Failure;
@@ -26,6 +29,18 @@ pub(super) struct Recording {
     pub(super) calls: Vec<Call>,
     /// In the order of the writes. The last moment is the end.
     pub(super) moments: Vec<Moment>,
+    /// The attributes whose final value depends on the moment from which the recorded code retries.
+    /// If a file lacks this list, no final values are compared.
+    pub(super) varying: Option<BTreeSet<Attribute>>,
+}
+
+/// An attribute of one item in the user's tables.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
+pub(super) struct Attribute {
+    pub(super) table: String,
+    /// The item's key attributes, in DynamoDB's JSON.
+    pub(super) key: String,
+    pub(super) name: String,
 }
 
 /// The `run` method that has made a recording.
@@ -60,6 +75,18 @@ pub(super) struct TableItem {
     pub(super) item: Map<String, Value>,
 }
 
+impl TableItem {
+    /// Returns the names in the `steps` of an idempotency record: those of steps, and of labels.
+    pub(super) fn steps(&self) -> impl Iterator<Item = &str> {
+        let steps = match self.table {
+            None => self.item.get("steps").and_then(|steps| steps.get("M")),
+            Some(_) => None,
+        };
+        let entries = steps.and_then(Value::as_object).into_iter();
+        entries.flat_map(Map::keys).map(String::as_str)
+    }
+}
+
 /// What the recorded code does if all inputs are delivered again at a moment.
 #[derive(Default, PartialEq, Deserialize, Serialize)]
 pub(super) struct Retry {
@@ -84,8 +111,9 @@ pub(super) struct Call {
 pub(super) struct RepeatedCall {
     #[serde(flatten)]
     pub(super) call: Call,
-    /// The numbers that both answers have. Any other number is random.
-    pub(super) numbers: BTreeSet<String>,
+    /// The numbers and strings that both answers have. Any others change between retries.
+    #[serde(rename = "numbers")]
+    pub(super) values: BTreeSet<String>,
 }
 
 /// Reads the JSON files of a directory, which may be missing.
@@ -129,22 +157,14 @@ impl Recording {
         Ok(recording)
     }
 
-    /// Returns the ids of the records and the names of the calls.
-    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
-        let calls = self.calls.iter().map(|call| &call.name);
-        self.records.iter().chain(calls).map(String::as_str)
-    }
-
-    /// Writes the recording into a new file, whose number is above those of the `existing` files.
-    pub(super) fn add_to<'p>(
-        &self,
-        directory: &Path,
-        existing: impl Iterator<Item = &'p PathBuf>,
-    ) -> Result<PathBuf, TestError> {
-        let numbers = existing.filter_map(|path| path.file_stem()?.to_str()?.parse::<u32>().ok());
-        let number = u64::from(numbers.max().unwrap_or_default()) + 1;
-        let path = directory.join(format!("{number}.json"));
+    /// Writes the recording into a new file. Its name has a hash, so that two branches do not add
+    /// different files under one name.
+    pub(super) fn add_to(&self, directory: &Path) -> Result<PathBuf, TestError> {
         let text = self.to_text()?;
+        let now = DateTime::from(SystemTime::now()).fmt(Format::DateTime)?;
+        let (date, _time) = now.split_once('T').unwrap_or_default();
+        let hash = hex::encode(Sha256::digest(&text));
+        let path = directory.join(format!("{date}-{hash:.8}.json"));
         fs::create_dir_all(directory)
             .and_then(|()| File::create_new(&path)?.write_all(text.as_bytes()))
             .map_err(|error| {

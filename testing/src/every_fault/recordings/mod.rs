@@ -1,16 +1,19 @@
 //! Tests that today's code continues the work that deployed code has left behind.
 //!
 //! `file` is the format of a recording, `inputs` and `tables` convert to and from it, `player` runs
-//! the function, and `compare` judges the result. The standard is the recorded code itself: a
-//! recording also stores how that code retries from each moment. So the test needs no invariant.
+//! the function, `compare` judges the result, and `problem` explains it. The standard is the recorded
+//! code itself: a recording also stores how that code retries from each moment. So the test needs no
+//! invariant. `coverage` checks that today's code is recorded, too.
 
 mod compare;
+mod coverage;
 mod file;
 mod inputs;
 mod player;
+mod problem;
 mod tables;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
@@ -25,6 +28,7 @@ use serde_json::Value;
 use self::file::{Recording, Source};
 use self::inputs::RecordedRequest;
 use self::player::{Function, Player, SetUp};
+use self::problem::{Finding, Problem};
 use super::sources::{invoke_each, invoke_with_batch, send_request};
 use super::terminal;
 use super::warm::Warm;
@@ -53,7 +57,8 @@ impl Sandbox {
     ///
     /// `ADD_RECORDING=1 cargo test` checks all recordings, and then records the current code with
     /// the current inputs, unless an identical recording exists. It never changes or deletes a
-    /// file. For details, see `docs/changing.md`.
+    /// file. The file holds the test's inputs, so put no real secret into them. For details, see
+    /// `docs/changing.md#test-each-change-against-recordings`.
     ///
     /// ```no_run
     /// # use lambda_idempotency::{HandlerError, Key, Message};
@@ -76,6 +81,9 @@ impl Sandbox {
     ///   Recorded items of a table that the sandbox no longer has are ignored.
     /// - If your handler stores a random value or the real time, no two recordings are identical,
     ///   so `ADD_RECORDING=1` always adds one.
+    /// - A new file is named `<UTC date>-<8 digits of its hash>.json`. You can rename it.
+    /// - Final values are compared only if the file has the key `varying`, which lists the attributes
+    ///   whose value differs among the recorded code's own retries.
     pub fn recordings(&self, directory: impl Into<PathBuf>) -> Recordings {
         Recordings {
             sandbox: self.clone(),
@@ -93,12 +101,14 @@ impl Recordings {
     ///
     /// - does not reach a recorded idempotency record
     /// - fails, parks, skips or rejects an input that the recorded code did not
-    /// - repeats a call whose outcome is unknown with a different key, or with different numbers in
-    ///   its answer
+    /// - repeats a call whose outcome is unknown with a different key, or with different numbers or
+    ///   strings in its answer, or makes a new call instead
+    /// - finishes interrupted work with a different value in an attribute than each version stores
+    ///   alone
     /// - writes again for finished inputs, if one of the two versions keeps no records
     ///
-    /// Also if there is no recording, if one can't be read, or if the sandbox has
-    /// [`real_time`](crate::SandboxBuilder::real_time).
+    /// Also if the current inputs reach a record, a step or a call that no recording has, if a
+    /// recording can't be read, or if the sandbox has [`real_time`](crate::SandboxBuilder::real_time).
     pub async fn run<'m, B: Send + 'static>(
         self,
         function: impl Fn(Sandbox) -> Result<SqsService<B>, TestError>,
@@ -245,19 +255,19 @@ async fn check_directory(
              and record the code that is deployed: {command}"
         ))
     })?;
+    let mut findings = BTreeMap::new();
     for (path, recording) in &recordings {
-        if let Err(problem) = replay(player, recording).await {
-            return Err(Failure::text(format!(
-                "today's code can't continue {}{problem}\n\n{}",
-                path.display(),
-                way_out(recording.source, &command)
-            )));
+        if let Some(finding) = replay(player, recording).await {
+            findings.insert(path.as_path(), finding);
         }
+    }
+    if !findings.is_empty() {
+        return Err(Failure::text(problem::describe(&findings)));
     }
     if should_add {
         let today = player.record(inputs).await?;
         if !recordings.values().any(|recording| *recording == today) {
-            let path = today.add_to(directory, recordings.keys())?;
+            let path = today.add_to(directory)?;
             terminal::end(&format!("added {}, so commit it", path.display()));
         }
     } else if recordings.is_empty() {
@@ -267,42 +277,46 @@ async fn check_directory(
             directory.display()
         )));
     } else {
-        let known: BTreeSet<&str> = recordings.values().flat_map(Recording::names).collect();
         // Today's inputs need not succeed here, because other tests check that.
-        let today = player.observe(&inputs).await.unwrap_or_default();
-        let calls = today.calls.iter().map(|call| ("call", &call.name));
-        let mut used = calls.chain(today.records.iter().map(|id| ("record", id)));
-        if let Some((kind, name)) = used.find(|(_, name)| !known.contains(name.as_str())) {
-            terminal::end(&format!(
-                "no recording has the {kind} {name:?} yet. When you deploy this version, run {command}"
-            ));
+        let first = player.observe(&inputs).await.unwrap_or_default();
+        let second = player.observe(&inputs).await.unwrap_or_default();
+        if let Some(name) = coverage::find_unrecorded(recordings.values(), &first, &second) {
+            return Err(Failure::text(name.describe_unrecorded(&command)));
         }
     }
     Ok(())
 }
 
-/// Retries from each moment of a recording. The error continues a sentence that names its file.
-async fn replay(player: &mut Player<'_>, recording: &Recording) -> Result<(), String> {
+/// Retries from each moment of a recording, until one shows a problem.
+async fn replay<'r>(player: &mut Player<'_>, recording: &'r Recording) -> Option<Finding<'r>> {
     if recording.source != player.source() {
-        return Err(
-            ", which was recorded with a different `run` method. If it belongs to another function, \
-             give each function its own directory."
-                .to_owned(),
-        );
+        return Some(Finding {
+            problem: Problem::OtherSource,
+            moment: None,
+            timeline: String::new(),
+        });
     }
+    let mut retries = Vec::new();
+    let mut moments = recording.moments.as_slice();
     // The last moment comes first, because it shows a forgotten key most plainly.
-    for (position, moment) in recording.moments.iter().enumerate().rev() {
-        let name = &moment.name;
-        let retry = player.retry(&recording.inputs, &recording.moments[..=position]);
-        let today = Box::pin(retry)
-            .await
-            .map_err(|error| format!(" from the moment {name:?}:\n{error}"))?;
-        if let Some(problem) = compare::find_problem(recording, position, &today) {
-            let timeline = today.timeline;
-            return Err(format!(" from the moment {name:?}:\n{problem}{timeline}"));
+    while let Some((moment, earlier)) = moments.split_last() {
+        let finding = |problem, timeline| Finding {
+            problem,
+            moment: Some(moment),
+            timeline,
+        };
+        let today = match Box::pin(player.retry(&recording.inputs, moments)).await {
+            Ok(today) => today,
+            Err(error) => return Some(finding(Problem::Aborted(error), String::new())),
+        };
+        if let Some(problem) = compare::find_problem(recording, earlier.len(), &today) {
+            return Some(finding(problem, today.timeline));
         }
+        retries.push(today);
+        moments = earlier;
     }
-    Ok(())
+    retries.reverse();
+    compare::find_other_final_value(recording, &retries)
 }
 
 fn should_add() -> Result<bool, TestError> {
@@ -314,17 +328,4 @@ fn should_add() -> Result<bool, TestError> {
             "{ADD_RECORDING} is {value:?}. Set it to 1 to add a recording, or unset it"
         ))),
     }
-}
-
-fn way_out(source: Source, command: &str) -> String {
-    let old_path = match source {
-        Source::Requests => "If the old path is still served, keep the test's requests on it. ",
-        Source::Sqs | Source::Events | Source::Stream => "",
-    };
-    format!(
-        "{old_path}If docs/changing.md has a safe way to make your change, use that. Otherwise undo \
-         the change, or delete the recording. Delete it only if that version was never deployed, or \
-         once that page's procedure has made sure that none of its messages can return. After \
-         deleting it, record anew: {command}"
-    )
 }

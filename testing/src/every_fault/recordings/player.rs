@@ -15,6 +15,7 @@ use serde_json::Value;
 use super::compare::{self, Observed};
 use super::file::{Call, FORMAT, Moment, Recording, Retry, Source};
 use super::inputs;
+use super::problem::{Rejection, RejectionCause};
 use super::tables::{self, Items};
 use crate::clock::millis;
 use crate::every_fault::cases::{Case, FollowUp, ObservedRequest, Order};
@@ -26,7 +27,7 @@ use crate::every_fault::subject::Test;
 use crate::failure::Failure;
 use crate::sandbox::deliveries::Answer;
 use crate::sandbox::snapshot::Snapshot;
-use crate::{Deliveries, Fault, Mode, Request, Sandbox, TestError};
+use crate::{Deliveries, Fault, Mode, Reported, Request, Sandbox, TestError};
 
 type Invocation<'f> = LocalBoxFuture<'f, Answer>;
 
@@ -90,6 +91,7 @@ impl<'f> Player<'f> {
         drop(run);
 
         let mut moments = Vec::new();
+        let mut retries = Vec::new();
         let mut previous_items = Items::default();
         let mut previous_calls = Vec::new();
         let crashes = trace.select(is_write).into_iter().map(Some);
@@ -113,6 +115,7 @@ impl<'f> Player<'f> {
             if let Some(moment) = moments.last_mut() {
                 moment.retry = compare::standard(&retried, &items.record_ids(), &calls);
             }
+            retries.push(retried);
             previous_items = items;
             previous_calls = calls;
         }
@@ -123,6 +126,7 @@ impl<'f> Player<'f> {
             records: whole.records,
             calls: whole.calls,
             moments,
+            varying: Some(compare::varying(&retries)),
         })
     }
 
@@ -161,7 +165,9 @@ impl<'f> Player<'f> {
         run: &mut Run<'f>,
         inputs: &[Value],
     ) -> Result<Observed, TestError> {
-        let before = Items::read(&run.log.sandbox).await?.without_records();
+        let items = Items::read(&run.log.sandbox).await?;
+        let ids_with_steps = items.record_ids_with_steps();
+        let before = items.into_values();
         let mut failed_inputs = BTreeSet::new();
         let mut rejections = BTreeMap::new();
         for (number, input) in (1..).zip(inputs) {
@@ -171,21 +177,25 @@ impl<'f> Player<'f> {
                 failed_inputs.insert(number);
             }
             let deliveries = &run.log.history[first_delivery..];
-            if let Some(rejection) = describe_rejection(number, is_done, deliveries) {
-                rejections.insert(number, rejection);
+            if let Some(description) = describe_rejection(number, is_done, deliveries) {
+                let reports = deliveries.last().map_or_default(Deliveries::reports);
+                let cause = rejection_cause(reports, &ids_with_steps);
+                rejections.insert(number, Rejection { description, cause });
             }
         }
-        let after = Items::read(&run.log.sandbox).await?.without_records();
+        let after = Items::read(&run.log.sandbox).await?.into_values();
         let reports = || run.log.history.iter().flat_map(Deliveries::reports);
         let has_run_unprotected = reports().any(|report| report.outcome == Outcome::Unprotected);
         Ok(Observed {
             records: reports()
                 .filter_map(|report| report.record_id.clone())
                 .collect(),
+            steps: run.log.timeline.steps().collect(),
             calls: calls(run),
             failed_inputs,
             rejections,
             writes: has_run_unprotected || after != before,
+            final_values: after,
             timeline: run.log.timeline.to_string(),
         })
     }
@@ -298,4 +308,23 @@ fn describe_rejection(number: usize, is_done: bool, deliveries: &[Deliveries]) -
         Answer::Other(..) | Answer::Response(_) | Answer::None => {}
     }
     Some(text)
+}
+
+/// `ids_with_steps` has the records in which the recorded code has begun a step.
+fn rejection_cause(reports: &[Reported], ids_with_steps: &BTreeSet<String>) -> RejectionCause {
+    for report in reports {
+        let id = report.record_id.as_ref();
+        let has_steps = id.is_some_and(|id| ids_with_steps.contains(id));
+        match report.reason {
+            Some(Reason::Decode) => return RejectionCause::Undecodable,
+            Some(Reason::Step) => return RejectionCause::StepOrRun,
+            // If the crate refuses a step, the handler returns that error as its own.
+            Some(Reason::Handler) if has_steps => return RejectionCause::StepOrRun,
+            _ if report.belongs_to_run && report.error.is_some() => {
+                return RejectionCause::StepOrRun;
+            }
+            _ => {}
+        }
+    }
+    RejectionCause::Unknown
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
-use super::file::{Moment, TableItem};
+use super::file::{Attribute, Moment, TableItem};
 use crate::sandbox::data::Item;
 use crate::{Sandbox, TestError};
 
@@ -56,9 +56,28 @@ impl Items {
             .collect()
     }
 
-    pub(super) fn without_records(mut self) -> Self {
-        self.0.retain(|_, item| item.table.is_some());
-        self
+    /// Returns the ids of the idempotency records in which a step has begun.
+    pub(super) fn record_ids_with_steps(&self) -> BTreeSet<String> {
+        let records = self.0.values().filter(|item| item.steps().next().is_some());
+        let ids = records.filter_map(|record| record.item.get("id")?.get("S")?.as_str());
+        ids.map(str::to_owned).collect()
+    }
+
+    /// Returns the value of each attribute in the user's tables.
+    pub(super) fn into_values(self) -> BTreeMap<Attribute, Value> {
+        let mut values = BTreeMap::new();
+        for ((table, key), stored) in self.0 {
+            let Some(table) = table else { continue };
+            for (name, value) in stored.item {
+                let attribute = Attribute {
+                    table: table.clone(),
+                    key: key.clone(),
+                    name,
+                };
+                values.insert(attribute, value);
+            }
+        }
+        values
     }
 
     /// Returns the items that are new or have changed since `earlier`.
@@ -125,7 +144,9 @@ pub(super) async fn load(sandbox: &Sandbox, moments: &[Moment]) -> Result<(), Te
 impl TableItem {
     /// Returns `None` if the sandbox lacks the item's table.
     fn key(&self, sandbox: &Sandbox) -> Option<ItemKey> {
-        let TableItem { table, item } = self.only_key(sandbox)?;
+        let TableItem { table, mut item } = self.only_key(sandbox)?;
+        // This text is recorded, and must not depend on the feature `preserve_order` of serde_json.
+        item.sort_keys();
         Some((table, Value::Object(item).to_string()))
     }
 

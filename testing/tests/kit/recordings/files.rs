@@ -2,15 +2,19 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::time::SystemTime;
 
+use aws_smithy_types::date_time::{DateTime, Format};
 use lambda_idempotency::{HandlerError, Message, Transaction, Update, Write};
 use lambda_idempotency_testing::{Sandbox, TestError, sqs};
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 use super::shop::{self, Change};
 use super::sources::{self, HttpChange, StreamChange};
-use super::{assert_fails, directory_while_adding, test_directory};
+use super::{assert_fails, directory_while_adding, only_recording, recordings_in, test_directory};
+
+const COMMAND: &str = "ADD_RECORDING=1 cargo test recordings::";
 
 /// Returns a directory with a recording of format 1. Users have committed such files, so **never
 /// renew these.**
@@ -46,8 +50,8 @@ async fn the_same_code_records_the_same_bytes_and_no_file_is_changed() -> Result
     let other = directory.join("other");
     shop::check(Change::None, &directory).await?;
     shop::check(Change::None, &other).await?;
-    let first = fs::read_to_string(directory.join("1.json"))?;
-    assert_eq!(first, fs::read_to_string(other.join("1.json"))?);
+    let first = fs::read_to_string(only_recording(&directory))?;
+    assert_eq!(first, fs::read_to_string(only_recording(&other))?);
     assert!(
         first
             .lines()
@@ -56,16 +60,44 @@ async fn the_same_code_records_the_same_bytes_and_no_file_is_changed() -> Result
 
     // As a checkout on Windows, or an editor, saves it.
     let saved = format!("\u{feff}{}", first.replace('\n', "\r\n"));
-    fs::write(other.join("7.json"), &saved)?;
-    fs::remove_file(other.join("1.json"))?;
+    fs::remove_file(only_recording(&other))?;
+    fs::write(other.join("saved.json"), &saved)?;
     fs::write(other.join(".DS_Store"), [0])?;
     shop::check(Change::None, &other).await?;
     assert_eq!(fs::read_dir(&other)?.count(), 2);
 
     shop::check(Change::StepAtTheEnd, &other).await?;
-    assert!(fs::read_to_string(other.join("8.json"))?.contains("survey"));
-    assert_eq!(fs::read_to_string(other.join("7.json"))?, saved);
+    assert!(fs::read_to_string(&recordings_in(&other)[0])?.contains("survey"));
+    assert_eq!(fs::read_to_string(other.join("saved.json"))?, saved);
     Ok(())
+}
+
+#[tokio::test]
+async fn two_branches_add_files_with_different_names() -> Result<(), TestError> {
+    let Some(directory) = directory_while_adding() else {
+        return Ok(());
+    };
+    let now = || DateTime::from(SystemTime::now()).fmt(Format::DateTime);
+    let mut names = Vec::new();
+    for consumer in ["sales", "totals"] {
+        let branch = directory.join(consumer);
+        let before = now()?;
+        sources::check_events(consumer, &branch).await?;
+        let path = only_recording(&branch);
+        let hash = hex::encode(Sha256::digest(fs::read(&path)?));
+        let name = path.file_name().unwrap().to_str().unwrap().to_owned();
+        // The test can run across midnight.
+        let expected = [before, now()?].map(|time| format!("{time:.10}-{hash:.8}.json"));
+        assert!(expected.contains(&name), "{name}");
+        names.push(name);
+    }
+    assert_ne!(names[0], names[1]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_file_without_the_key_varying_compares_no_final_values() -> Result<(), TestError> {
+    shop::check(Change::WriteOutOfRun, &committed("sqs")).await
 }
 
 #[tokio::test]
@@ -73,7 +105,7 @@ async fn a_missing_or_unreadable_recording_fails_and_says_how_to_record() -> Res
     let directory = test_directory();
     let check = async || sources::check_events("sales", &directory).await;
     let _ = fs::remove_dir_all(&directory);
-    assert_fails(check().await, &["has no recording"]);
+    assert_fails(check().await, &["has no recording", COMMAND]);
 
     fs::create_dir_all(&directory)?;
     let whole = fs::read_to_string(committed("events").join("1.json"))?;
@@ -86,44 +118,29 @@ async fn a_missing_or_unreadable_recording_fails_and_says_how_to_record() -> Res
         ),
     ] {
         fs::write(directory.join("1.json"), text)?;
-        assert_fails(check().await, &["1.json can't be read", cause]);
+        assert_fails(check().await, &["1.json can't be read", cause, COMMAND]);
     }
     let of_stream = sources::check_events("sales", &committed("stream")).await;
-    assert_fails(of_stream, &["its own directory"]);
+    let way_out = assert_fails(of_stream, &["its own directory"]);
+    assert!(!way_out.contains("delete"), "{way_out}");
     Ok(())
 }
 
 #[tokio::test]
-async fn a_record_or_a_call_that_no_recording_has_gets_a_hint() -> Result<(), TestError> {
-    const CHANGE: &str = "CHANGE_OF_THE_SHOP";
-    let changes = [
-        (Change::None, None),
-        (
-            Change::NewRun,
-            Some(r#"the record "orders#%run#o-1/invoice""#),
-        ),
-        (Change::StepAtTheEnd, Some(r#"the call "survey""#)),
-    ];
-    if let Ok(position) = std::env::var(CHANGE) {
-        let (change, _) = changes[position.parse::<usize>()?];
-        return shop::check(change, &committed("sqs")).await;
+async fn a_record_a_step_or_a_call_that_no_recording_has_fails() {
+    for (change, name) in [
+        (Change::NewRun, r#"the record "orders#%run#o-1/invoice""#),
+        (Change::StepAtTheEnd, r#"the step "survey""#),
+        (Change::NewCall, r#"the call "audit""#),
+    ] {
+        let checked = shop::check(change, &committed("sqs")).await;
+        assert_fails(checked, &["no recording has", name, COMMAND]);
     }
-    for (position, (_, hint)) in changes.into_iter().enumerate() {
-        let child = Command::new(std::env::current_exe()?)
-            .args([std::thread::current().name().unwrap(), "--exact"])
-            .env(CHANGE, position.to_string())
-            .output()?;
-        assert!(child.status.success());
-        let printed = String::from_utf8(child.stderr)?;
-        match hint {
-            Some(hint) => assert!(
-                printed.contains(&format!("no recording has {hint}")),
-                "{printed}"
-            ),
-            None => assert_eq!(printed, ""),
-        }
-    }
-    Ok(())
+}
+
+#[tokio::test]
+async fn a_random_record_id_needs_no_recording() -> Result<(), TestError> {
+    shop::check(Change::RandomRun, &committed("sqs")).await
 }
 
 #[tokio::test]
@@ -169,7 +186,7 @@ async fn a_deleted_item_and_a_removed_attribute_stay_gone() -> Result<(), TestEr
         .run(function, &messages)
         .await?;
 
-    let recording: Value = fs::read_to_string(directory.join("1.json"))?.parse()?;
+    let recording: Value = fs::read_to_string(only_recording(&directory))?.parse()?;
     for moment in recording["moments"].as_array().unwrap() {
         assert_eq!(moment["retry"]["rejected_inputs"], json!([]), "{moment}");
     }

@@ -1,5 +1,7 @@
 //! Recordings: each change that `docs/changing.md` lists, and the files themselves.
 
+#[cfg(feature = "outbox")]
+mod checkout;
 mod files;
 mod shop;
 mod sources;
@@ -8,6 +10,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use lambda_idempotency_testing::TestError;
+
+const KEEP_OLD_CODE: &str = "docs/changing.md#keep-the-old-code-for-old-messages";
+const DRAIN: &str = "docs/changing.md#change-the-key-or-the-consumer";
+const SAFE_CHANGES: &str = "docs/changing.md#which-changes-are-safe";
 
 /// Runs the current test again in a process with `ADD_RECORDING=1`. Returns an empty directory in that
 /// process, and `None` in this one once the other has passed.
@@ -37,18 +43,36 @@ fn test_directory() -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join(name)
 }
 
-/// Copies the first recording of a directory into a new one, so that what one version adds does not
+/// Returns the recordings of a directory, in the order of their names.
+fn recordings_in(directory: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(directory).unwrap();
+    let mut paths = Vec::from_iter(entries.map(|entry| entry.unwrap().path()));
+    paths.retain(|path| {
+        path.extension()
+            .is_some_and(|extension| extension == "json")
+    });
+    paths.sort();
+    paths
+}
+
+fn only_recording(directory: &Path) -> PathBuf {
+    let [path] = <[PathBuf; 1]>::try_from(recordings_in(directory)).unwrap();
+    path
+}
+
+/// Copies the only recording of a directory into a new one, so that what one version adds does not
 /// concern the next.
-fn copy_first(directory: &Path, name: impl std::fmt::Debug) -> PathBuf {
+fn copy_recording(directory: &Path, name: impl std::fmt::Debug) -> PathBuf {
     let copy = directory.join(format!("{name:?}"));
     std::fs::create_dir(&copy).unwrap();
-    std::fs::copy(directory.join("1.json"), copy.join("1.json")).unwrap();
+    std::fs::copy(only_recording(directory), copy.join("copy.json")).unwrap();
     copy
 }
 
-/// Asserts that a test has failed with these parts, and that its error ends with the way out.
+/// Asserts that a test has failed with these parts before its timeline. Returns the error's last
+/// paragraph, which has the way out.
 #[track_caller]
-fn assert_fails(result: Result<(), TestError>, parts: &[&str]) {
+fn assert_fails(result: Result<(), TestError>, parts: &[&str]) -> String {
     let Err(error) = result else {
         panic!("the test passes, instead of failing with {parts:?}");
     };
@@ -57,9 +81,12 @@ fn assert_fails(result: Result<(), TestError>, parts: &[&str]) {
     for part in parts {
         assert!(problem.contains(part), "{part:?} is not in: {error}");
     }
-    let last_line = error.lines().last().unwrap();
-    assert!(
-        last_line.contains("ADD_RECORDING=1 cargo test recordings::"),
-        "{error}"
-    );
+    error.rsplit("\n\n").next().unwrap().to_owned()
+}
+
+/// Returns the sections of the manual that a way out leads to.
+fn sections(way_out: &str) -> Vec<&'static str> {
+    let mut sections = vec![KEEP_OLD_CODE, DRAIN, SAFE_CHANGES];
+    sections.retain(|section| way_out.contains(section));
+    sections
 }

@@ -1,5 +1,6 @@
 //! A shop that reserves, charges and mails, and the changes that a deployment can make to it.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,7 +11,10 @@ use lambda_idempotency_testing::{Sandbox, TestError, sqs};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{assert_fails, copy_first, directory_while_adding};
+use super::{
+    DRAIN, KEEP_OLD_CODE, SAFE_CHANGES, assert_fails, copy_recording, directory_while_adding,
+    recordings_in, sections,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Change {
@@ -22,7 +26,9 @@ pub(super) enum Change {
     LongerRetention,
     OtherWindow,
     NewRun,
+    RandomRun,
     StepAtTheEnd,
+    NewCall,
     ResultWithDefault,
     FingerprintAt,
     FingerprintExcept,
@@ -33,7 +39,10 @@ pub(super) enum Change {
     NoRun,
     RunPayload,
     RunResult,
+    WriteOutOfRun,
+    WriteIntoRun,
     DownstreamName,
+    OtherService,
     RenamedStep,
     RemovedStep,
     InsertedStep,
@@ -71,7 +80,22 @@ async fn handle(
     if change == Change::Backfill {
         take = take.when("attribute_exists(shelf)");
     }
-    let reserve = Transaction::new().write(take.value(":one", 1));
+    let take = take.value(":one", 1);
+    let status = match change {
+        Change::OtherWrites => "confirmed",
+        _ => "paid",
+    };
+    let paid = json!({ "id": id, "status": status });
+    let mut reserve = Transaction::new();
+    let mut commit = Transaction::new();
+    match change {
+        Change::WriteOutOfRun => commit = commit.write(take).put("orders", paid),
+        Change::WriteIntoRun => reserve = reserve.write(take).put("orders", paid),
+        _ => {
+            reserve = reserve.write(take);
+            commit = commit.put("orders", paid);
+        }
+    }
     let run_key = match change {
         Change::RunKey => format!("{id}/reserve"),
         _ => id.to_owned(),
@@ -87,8 +111,12 @@ async fn handle(
         let work = async |_| Ok(reserve.returning(true));
         idempotency.run(run_key, &payload, deadline, work).await?;
     }
-    if change == Change::NewRun {
-        let key = format!("{id}/invoice");
+    let new_run = match change {
+        Change::NewRun => Some(format!("{id}/invoice")),
+        Change::RandomRun => Some(RandomState::new().hash_one(id).to_string()),
+        _ => None,
+    };
+    if let Some(key) = new_run {
         idempotency
             .run(key, &(), deadline, async |_| Ok(()))
             .await?;
@@ -132,15 +160,18 @@ async fn handle(
         Change::DownstreamName => "bonus",
         _ => "points",
     };
-    provider
-        .call("points", message.downstream_key(name), 5)
-        .await?;
-
-    let status = match change {
-        Change::OtherWrites => "confirmed",
-        _ => "paid",
+    let service = match change {
+        Change::OtherService => "miles",
+        _ => "points",
     };
-    Ok(Transaction::new().put("orders", json!({ "id": id, "status": status })))
+    provider
+        .call(service, message.downstream_key(name), 5)
+        .await?;
+    if change == Change::NewCall {
+        let key = message.downstream_key("audit");
+        provider.call("audit", key, ()).await?;
+    }
+    Ok(commit)
 }
 
 fn function(change: Change, sandbox: Sandbox) -> Result<SqsService<Value>, TestError> {
@@ -197,11 +228,12 @@ async fn each_safe_change_passes() -> Result<(), TestError> {
         Change::OtherWindow,
         Change::NewRun,
         Change::StepAtTheEnd,
+        Change::NewCall,
         Change::ResultWithDefault,
         Change::FingerprintAt,
         Change::FingerprintExcept,
     ] {
-        check(change, &copy_first(&directory, change)).await?;
+        check(change, &copy_recording(&directory, change)).await?;
     }
     Ok(())
 }
@@ -232,6 +264,18 @@ async fn each_unsafe_change_fails_and_is_named() -> Result<(), TestError> {
             Change::DownstreamName,
             &[r#"the call "points" with the key"#],
         ),
+        (
+            Change::OtherService,
+            &[r#"makes the call "miles" instead of repeating the call "points""#],
+        ),
+        (
+            Change::WriteOutOfRun,
+            &[r#""quantity""#, r#"ends as {"N":"3"}, but is {"N":"4"}"#],
+        ),
+        (
+            Change::WriteIntoRun,
+            &[r#"{"id":{"S":"o-1"}} in "orders" is missing at the end"#],
+        ),
         (Change::RenamedStep, &["fails input 1", "charge"]),
         (Change::RemovedStep, &["fails input 1", "charge"]),
         (Change::InsertedStep, &["fails input 1", "fraud check"]),
@@ -247,9 +291,35 @@ async fn each_unsafe_change_fails_and_is_named() -> Result<(), TestError> {
         (Change::Skip, &["skips input 1"]),
     ];
     for (change, parts) in changes {
-        assert_fails(check(change, &directory).await, parts);
+        let way_out = assert_fails(check(change, &directory).await, parts);
+        let expected = match change {
+            Change::Consumer => vec![DRAIN],
+            Change::Key => vec![KEEP_OLD_CODE, DRAIN],
+            // The kit can't know why the filter rejects the message.
+            Change::Skip => vec![KEEP_OLD_CODE, SAFE_CHANGES],
+            _ => vec![KEEP_OLD_CODE],
+        };
+        assert_eq!(sections(&way_out), expected, "{change:?}");
     }
     assert_eq!(std::fs::read_dir(&directory)?.count(), 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_recording_that_fails_is_named() -> Result<(), TestError> {
+    let Some(directory) = directory_while_adding() else {
+        return Ok(());
+    };
+    check(Change::None, &directory).await?;
+    check(Change::StepAtTheEnd, &directory).await?;
+    let error = check(Change::Consumer, &directory).await.unwrap_err();
+    let error = error.to_string();
+    let paths = recordings_in(&directory);
+    assert_eq!(paths.len(), 2);
+    for path in paths {
+        assert!(error.contains(path.to_str().unwrap()), "{error}");
+    }
+    assert_eq!(error.matches(DRAIN).count(), 1, "{error}");
     Ok(())
 }
 

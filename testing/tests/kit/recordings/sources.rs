@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{assert_fails, copy_first, directory_while_adding};
+use super::{DRAIN, SAFE_CHANGES, assert_fails, copy_recording, directory_while_adding, sections};
 
 async fn start() -> Result<Sandbox, TestError> {
     Sandbox::builder().table("totals", ["id"]).start().await
@@ -64,7 +64,8 @@ async fn a_new_field_fails_only_if_it_is_required() -> Result<(), TestError> {
     };
     check_type(|sale: Sale| sale.amount, &directory).await?;
     let required = check_type(|new: SaleWith<String>| new.sale.amount, &directory);
-    assert_fails(required.await, &["fails input 1", "currency"]);
+    let way_out = assert_fails(required.await, &["fails input 1", "currency"]);
+    assert_eq!(sections(&way_out), [SAFE_CHANGES]);
     check_type(|new: SaleWith<Option<String>>| new.sale.amount, &directory).await
 }
 
@@ -116,7 +117,7 @@ async fn a_change_to_or_from_by_version_needs_the_same_guard() -> Result<(), Tes
     let guarded = directory.join("guarded");
     check_mode(Claim::First, Guard::Version, &guarded).await?;
     for claim in [Claim::AtCommit, Claim::ByVersion] {
-        check_mode(claim, Guard::Version, &copy_first(&guarded, claim)).await?;
+        check_mode(claim, Guard::Version, &copy_recording(&guarded, claim)).await?;
     }
     let other_guard = check_mode(Claim::ByVersion, Guard::OtherAttribute, &guarded);
     assert_fails(other_guard.await, &["keeps no records, and writes again"]);
@@ -124,7 +125,8 @@ async fn a_change_to_or_from_by_version_needs_the_same_guard() -> Result<(), Tes
     let unguarded = directory.join("unguarded");
     check_mode(Claim::First, Guard::None, &unguarded).await?;
     let new_guard = check_mode(Claim::ByVersion, Guard::Version, &unguarded);
-    assert_fails(new_guard.await, &["keeps no records, and writes again"]);
+    let way_out = assert_fails(new_guard.await, &["keeps no records, and writes again"]);
+    assert_eq!(sections(&way_out), [DRAIN]);
 
     let by_version = directory.join("by-version");
     check_mode(Claim::ByVersion, Guard::Version, &by_version).await?;
@@ -285,9 +287,11 @@ async fn a_webhook_can_move_only_with_a_constant_route() -> Result<(), TestError
             ["refuses input 1", "400 Bad Request"],
         ),
     ] {
-        let error = check_requests(change, &directory).await.unwrap_err();
-        assert!(error.to_string().contains("keep the test's requests on it"));
-        assert_fails(Err(error), &parts);
+        let way_out = assert_fails(check_requests(change, &directory).await, &parts);
+        assert_eq!(
+            way_out.contains("keep the test's requests on it"),
+            change != HttpChange::RequiredField
+        );
     }
     check_requests(HttpChange::PathWithConstantRoute, &directory).await
 }
