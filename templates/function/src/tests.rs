@@ -47,8 +47,8 @@ async fn two_payments_cannot_overdraw_the_account() -> Result<(), TestError> {
     under_every_fault(&[payment("p-1", 7000), payment("p-2", 7000)], expected).await
 }
 
-/// Fails if a change would repeat or strand the work of a deployed version. The README says when
-/// to add a recording.
+/// Fails if a change would repeat or strand the work of a deployed version. Record each change in
+/// its pull request, as the README describes.
 #[tokio::test]
 async fn the_work_of_deployed_versions_is_continued() -> Result<(), TestError> {
     let payments = [payment("p-1", 7000), payment("p-2", 7000)];

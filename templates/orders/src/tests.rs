@@ -69,8 +69,8 @@ async fn a_charge_in_doubt_is_not_repeated_once_the_provider_may_have_forgotten_
     Ok(())
 }
 
-/// Fails if a change would repeat or strand the work of a deployed version. The README says when
-/// to add a recording.
+/// Fails if a change would repeat or strand the work of a deployed version. Record each change in
+/// its pull request, as the README describes.
 #[tokio::test]
 async fn the_work_of_deployed_versions_is_continued() -> Result<(), TestError> {
     let paid = order("o-1", 2, "good");
@@ -107,9 +107,9 @@ async fn start() -> Result<Sandbox, TestError> {
 
 /// Reads everything that the first function changes.
 async fn state(sandbox: &Sandbox) -> Result<Value, TestError> {
-    let mut charges = sandbox.provider().answers::<Charge>("charge");
-    charges.retain(|charge| charge.status != Status::Declined);
-    let charges = charges.iter().map(|one| json!({ "amount": one.amount }));
+    let mut calls = sandbox.provider().answers::<(Value, Charge)>("charge");
+    calls.retain(|(_, charge)| charge.status != Status::Declined);
+    let charges = calls.into_iter().map(|(sent, _)| sent);
     Ok(json!({
         "orders": column(sandbox.items("orders").await?, "status"),
         "stock": sandbox.items::<Value>("stock").await?[0]["quantity"],
@@ -161,6 +161,13 @@ impl Provider for lambda_idempotency_testing::Provider {
             "expired" => Status::Declined,
             _ => Status::Succeeded { charge_id },
         };
-        Ok(self.call("charge", key, Charge { amount, status }).await?)
+        // Recordings compare the numbers and strings in the answer. So put into it what your real
+        // client sends, and change both together. Take a time from `sandbox.now()`.
+        let sent = json!({
+            "provider": "stand-in", "currency": "USD", "card": card, "amount": amount,
+        });
+        let answer = (sent, Charge { amount, status });
+        let (_, charge) = self.call("charge", key, answer).await?;
+        Ok(charge)
     }
 }
