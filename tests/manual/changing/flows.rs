@@ -84,7 +84,8 @@ fn queue_function<B: Body>(sandbox: &Sandbox) -> Result<SqsService<B>, TestError
 fn with_the_new_key(sandbox: &Sandbox) -> Result<SqsService<Order>, TestError> {
     let service = queue_function(sandbox)?;
     let service = service.key_by(|order: &Order| match order.flow {
-        0 => order.order_id.clone(),
+        // These are all flows from before the change of the key, including removed ones.
+        0..2 => order.order_id.clone(),
         _ => format!("v2/{}/{}", order.shop, order.order_id),
     });
     Ok(service)
@@ -119,6 +120,38 @@ async fn with_a_new_key_a_resend_needs_the_flow_of_its_first_message() -> Result
             .deliver(&service, [&resend])
             .await
             .assert_all(outcome);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_run_call_with_the_old_key_gives_a_second_shop_no_reservation() -> Result<(), TestError> {
+    for (has_shop_in_run_key, reservations) in [(false, 1), (true, 2)] {
+        let sandbox = Sandbox::builder().table("totals", ["id"]).start().await?;
+        let idempotency = sandbox.idempotency().build()?;
+        let service = idempotency.clone().sqs(move |message: Message<Order>| {
+            let idempotency = idempotency.clone();
+            async move {
+                let Order { order_id, shop, .. } = &message.body;
+                let key = match has_shop_in_run_key {
+                    true => format!("v2/{shop}/{order_id}"),
+                    false => order_id.clone(),
+                };
+                let reserve = async |_| Ok(add(1));
+                idempotency
+                    .run(key, &(), message.deadline(), reserve)
+                    .await?;
+                Ok(())
+            }
+        });
+        let service =
+            service.key_by(|order: &Order| format!("v2/{}/{}", order.shop, order.order_id));
+        for shop in ["north", "south"] {
+            let order = sqs::json(&json!({ "order_id": "o-1", "shop": shop, "flow": 2 }));
+            let delivered = sandbox.deliver(&service, [&order]).await;
+            delivered.assert_all(Outcome::Completed);
+        }
+        assert_eq!(total(&sandbox).await?, reservations);
     }
     Ok(())
 }
