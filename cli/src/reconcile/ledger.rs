@@ -36,6 +36,11 @@ impl Entry<'_> {
         self.step.as_ref()?.saved?.parse().ok()
     }
 
+    /// Returns whether the record has rows, and none of them is paid.
+    pub(super) fn has_only_unpaid_rows(&self) -> bool {
+        !self.rows.is_empty() && !self.rows.iter().any(|row| row.is_paid)
+    }
+
     /// Returns the rows of which the template makes the saved result.
     pub(super) fn rows_with_result(&self, template: &Template) -> impl Iterator<Item = &Row> {
         let result = self.result();

@@ -77,17 +77,19 @@ impl Period {
         for entry in entries.iter().filter(|entry| !entry.id.may_reprocess()) {
             if entry.began().is_some_and(|began| self.contains(began))
                 && let Some(result) = entry.result()
+                && entry.rows_with_result(template).next().is_none()
             {
-                if !template.has_shape(&result) {
+                // A decline can have the shape of a paid result, with another value for its status.
+                if template.has_shape(&result) && !entry.has_only_unpaid_rows() {
+                    missing.push((entry, result));
+                } else {
                     others.push(entry);
-                } else if entry.rows_with_result(template).next().is_none() {
-                    missing.push(entry);
                 }
             }
         }
-        if let Some(first) = missing.first() {
+        if let Some((first, result)) = missing.first() {
             return Err(format!(
-                "the export has no row that gives the saved result of {} orders from {self}, such as {}. Export all charges again, without a filter, and do not edit the file",
+                "the export has no row that gives the saved result of {} orders from {self}. For example, {} has saved {result}, and --result is {template}. If a value that you have left in --result differs between paid orders, replace it with \"$COLUMN\". Otherwise export all charges again, without a filter, and do not edit the file",
                 missing.len(),
                 first.id
             ));

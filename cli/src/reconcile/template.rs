@@ -1,6 +1,7 @@
 //! The `--result` of `reconcile`: JSON in which `"$column"` stands for a cell of a row.
 
 use std::collections::HashMap;
+use std::fmt;
 
 use serde_json::Value;
 
@@ -49,8 +50,13 @@ impl Template {
         self.fill(&self.json, row)
     }
 
-    /// Returns whether a result equals the template everywhere but at its placeholders.
+    /// Returns whether a result has the template's keys, and a value of the right type at each
+    /// placeholder. Other values do not count, because the operator may have left one in the template
+    /// that differs between paid orders. Without a placeholder, the result must equal the template.
     pub(super) fn has_shape(&self, result: &Value) -> bool {
+        if self.placeholders.is_empty() {
+            return self.json == *result;
+        }
         self.matches(&self.json, result)
     }
 
@@ -81,7 +87,11 @@ impl Template {
 
     fn matches(&self, part: &Value, value: &Value) -> bool {
         match (part, value) {
-            (Value::String(text), _) if self.placeholders.contains_key(text) => true,
+            (Value::String(text), _) => match self.placeholders.get(text) {
+                Some(Placeholder::Amount) => value.is_number(),
+                Some(Placeholder::Text(_)) => value.is_string(),
+                None => true,
+            },
             (Value::Array(parts), Value::Array(values)) => {
                 parts.len() == values.len()
                     && parts
@@ -97,7 +107,14 @@ impl Template {
                             .is_some_and(|value| self.matches(part, value))
                     })
             }
-            _ => part == value,
+            (Value::Array(_) | Value::Object(_), _) => false,
+            (Value::Null | Value::Bool(_) | Value::Number(_), _) => true,
         }
+    }
+}
+
+impl fmt::Display for Template {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.json.fmt(f)
     }
 }

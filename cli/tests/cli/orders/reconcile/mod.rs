@@ -3,5 +3,6 @@
 mod export;
 mod outage;
 mod records;
+mod results;
 mod runbook;
 mod situations;
