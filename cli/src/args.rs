@@ -475,9 +475,9 @@ pub(crate) struct Reconcile {
     /// Get it from the provider, for the same period as the export. Never count the file's rows.
     #[arg(long, value_name = "N", verbatim_doc_comment)]
     pub(crate) count: usize,
-    /// The status of a successful charge in the file
-    #[arg(long, value_name = "STATUS")]
-    pub(crate) paid: String,
+    /// The status of a successful charge in the file; can be repeated
+    #[arg(long, value_name = "STATUS", required = true)]
+    pub(crate) paid: Vec<String>,
     /// The header of the column id, amount, amount_refunded or status; can be repeated
     #[arg(long, value_name = "NAME=HEADER", value_parser = name_and_value, hide_short_help = true)]
     pub(crate) column: Vec<(String, String)>,

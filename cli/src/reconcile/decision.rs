@@ -1,7 +1,10 @@
 //! Decides what happens to each record, once the export's period is proved.
 
+use std::collections::BTreeSet;
+
 use lambda_idempotency::internal::MAX_RESULT_BYTES;
 
+use super::export::Row;
 use super::ledger::Entry;
 use super::period::Period;
 use super::template::Template;
@@ -15,7 +18,8 @@ pub(super) enum Action {
     /// The saved result is right, so the message needs only its redrive.
     Ready,
     ByHand(String),
-    PaidTwice,
+    /// Has the ids of the charges.
+    PaidTwice(BTreeSet<String>),
 }
 
 impl Action {
@@ -26,7 +30,7 @@ impl Action {
             Self::CallAgain => "call again",
             Self::Ready => "ready",
             Self::ByHand(_) => "by hand",
-            Self::PaidTwice => "paid twice",
+            Self::PaidTwice(_) => "paid twice",
         }
     }
 
@@ -54,8 +58,9 @@ impl Evidence<'_> {
     /// Returns `None` if the record needs no attention.
     pub(super) fn decide(&self, entry: &Entry<'_>) -> Option<Action> {
         if !entry.is_unfinished {
-            let paid = entry.rows.iter().filter(|row| row.is_paid_and_unrefunded());
-            return (paid.count() > 1).then_some(Action::PaidTwice);
+            // Overlapping downloads can have several rows for one charge.
+            let ids = entry.charge_ids(Row::is_paid_and_unrefunded);
+            return (ids.len() > 1).then_some(Action::PaidTwice(ids));
         }
         if entry.step.is_none() && entry.record.steps_without_result().is_empty() {
             return None;
@@ -121,6 +126,12 @@ impl Evidence<'_> {
             ([row], _) => row,
             (rows, _) => return Err(format!("it has {} rows", rows.len())),
         };
+        if row.id().is_none() {
+            return Err(format!(
+                "its payment has the status {:?}, and no id",
+                row.status()
+            ));
+        }
         if !row.is_paid {
             return Err(format!(
                 "its charge has the status {:?}, or a negative amount",

@@ -17,7 +17,8 @@ const KEY_DIGITS: usize = 32;
 
 pub(super) struct Export {
     pub(super) columns: Columns,
-    /// The rows of each charge, which have the same id. Identical rows count once.
+    /// The rows of each charge, which have the same id. Identical rows count once. A row without an id
+    /// is a charge of its own.
     charges: Vec<Vec<Row>>,
 }
 
@@ -31,9 +32,10 @@ pub(super) struct Row {
     cells: ByteRecord,
     /// The digits of the amount, if there are any.
     pub(super) amount: Option<u64>,
-    /// Whether the row has the status of `--paid`, and an amount that is not negative.
+    /// Whether the row has an id, a status of `--paid`, and an amount that is not negative.
     pub(super) is_paid: bool,
     is_unrefunded: bool,
+    id: usize,
     status: usize,
 }
 
@@ -42,7 +44,7 @@ impl Export {
         path: &Path,
         delimiter: u8,
         renamed: &[(String, String)],
-        paid_status: &str,
+        paid_statuses: &[String],
     ) -> Result<Self, Failure> {
         let unreadable =
             |error: csv::Error| Failure::new(format!("can't read {}: {error}", path.display()));
@@ -72,6 +74,7 @@ impl Export {
         let [id, amount, refunded, status] = [id?, amount?, refunded?, status?];
 
         let mut charges: BTreeMap<Vec<u8>, Vec<Row>> = BTreeMap::new();
+        let mut without_id = Vec::new();
         let mut seen = HashSet::new();
         for cells in reader.into_byte_records() {
             let cells = cells.map_err(unreadable)?;
@@ -82,36 +85,59 @@ impl Export {
             }
             let cell = |column: usize| cells.get(column).unwrap_or_default();
             let bad_line = |problem: &str| {
-                let line = cells.position().map_or(0, csv::Position::line);
-                Failure::new(format!("line {line} of {} {problem}", path.display()))
+                let (path, start) = (path.display(), first_cells(&cells));
+                Failure::new(format!(
+                    "the row of {path} that begins with {start:?} {problem}"
+                ))
             };
             if cells.len() != columns.headers.len() {
                 return Err(bad_line(
                     "does not have one cell for each header. Check its separators and quotes, or export the file again",
                 ));
             }
-            // A line with a total would count as a charge, and could hide a missing one from `--count`.
-            if cell(id).is_empty() || cell(status).is_empty() {
+            // A line with a total or with the headers would count as a charge, and could hide a missing
+            // one from `--count`.
+            if cell(status).is_empty() {
                 return Err(bad_line(
-                    "has no id or no status. If it is not a charge, delete that line",
+                    "has no status. If it is not a charge, delete that row",
                 ));
             }
-            let has_paid_status = cell(status).eq_ignore_ascii_case(paid_status.trim().as_bytes());
-            charges.entry(cell(id).to_vec()).or_default().push(Row {
+            let is_header = |column: usize| {
+                let header = columns.headers.get(column);
+                header.is_some_and(|header| header.as_bytes() == cell(column))
+            };
+            if is_header(id) || is_header(status) {
+                return Err(bad_line(
+                    "repeats the headers, as where two downloads are joined. Delete that row",
+                ));
+            }
+            let is_status =
+                |paid: &String| cell(status).eq_ignore_ascii_case(paid.trim().as_bytes());
+            let charge_id = cell(id).to_vec();
+            let row = Row {
                 amount: digits(cell(amount)),
-                is_paid: has_paid_status && !is_negative(cell(amount)),
+                is_paid: !charge_id.is_empty()
+                    && paid_statuses.iter().any(is_status)
+                    && !is_negative(cell(amount)),
                 is_unrefunded: digits(cell(refunded)) == Some(0),
+                id,
                 status,
                 cells,
-            });
+            };
+            if charge_id.is_empty() {
+                // Stripe lists an incomplete payment like this.
+                without_id.push(vec![row]);
+            } else {
+                charges.entry(charge_id).or_default().push(row);
+            }
         }
         Ok(Self {
             columns,
-            charges: charges.into_values().collect(),
+            charges: charges.into_values().chain(without_id).collect(),
         })
     }
 
-    /// Returns the rows of each id.
+    /// Returns the rows of each charge.
     pub(super) fn charges(&self) -> &[Vec<Row>] {
         &self.charges
     }
@@ -141,6 +167,7 @@ impl Columns {
         let (problem, advice) = match positions[..] {
             [position] => return Ok(position),
             [] if self.headers.len() == 1 => ("no column", "The first line must hold the headers, in UTF-8. If they have another separator, pass --delimiter".to_owned()),
+            [] if name == "amount_refunded" => ("no column", "If another column has each charge's refunded amount, pass --column amount_refunded=HEADER. A report with a separate row for each refund can't be used, because a refunded order would be stored as paid".to_owned()),
             [] if REQUIRED_COLUMNS.contains(&name) => ("no column", format!("The first line must hold the headers, in UTF-8. If the column has another header, pass --column {name}=HEADER")),
             [] => ("no column", "Correct its name in --result".to_owned()),
             _ => ("several columns", "Rename or delete the others".to_owned()),
@@ -155,6 +182,12 @@ impl Columns {
 impl Row {
     pub(super) fn cell(&self, column: usize) -> &[u8] {
         self.cells.get(column).unwrap_or_default()
+    }
+
+    /// Returns `None` for a payment that has no charge yet.
+    pub(super) fn id(&self) -> Option<String> {
+        let id = self.cell(self.id);
+        (!id.is_empty()).then(|| String::from_utf8_lossy(id).into_owned())
     }
 
     pub(super) fn status(&self) -> String {
@@ -184,6 +217,13 @@ pub(super) fn key_prefix(key: &[u8]) -> Option<u128> {
 
 pub(super) fn normalize(header: &str) -> String {
     header.trim().to_lowercase().replace(' ', "_")
+}
+
+/// Returns enough of a row to find it. The number of its line would be wrong in a file with CRLF, or with
+/// a line break in a cell.
+fn first_cells(cells: &ByteRecord) -> Vec<String> {
+    let start = |cell| String::from_utf8_lossy(cell).chars().take(40).collect();
+    cells.iter().take(3).map(start).collect()
 }
 
 /// Reads an amount as its digits, so that `9.00` and `9,00` are 900.

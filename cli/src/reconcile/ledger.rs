@@ -36,6 +36,12 @@ impl Entry<'_> {
         self.step.as_ref()?.saved?.parse().ok()
     }
 
+    /// Returns the ids of the wanted rows.
+    pub(super) fn charge_ids(&self, is_wanted: fn(&Row) -> bool) -> BTreeSet<String> {
+        let rows = self.rows.iter().filter(|row| is_wanted(row));
+        rows.filter_map(|row| row.id()).collect()
+    }
+
     /// Returns whether the record has rows, and none of them is paid.
     pub(super) fn has_only_unpaid_rows(&self) -> bool {
         !self.rows.is_empty() && !self.rows.iter().any(|row| row.is_paid)

@@ -44,7 +44,7 @@ pub(crate) async fn reconcile(arguments: Reconcile) -> Result<Exit, Failure> {
     // The file's own number is never printed, because to copy it would defeat this check.
     if export.charges().len() != arguments.count {
         return Ok(refuse(&format!(
-            "the export does not have {} different ids. Take --count from the provider's unfiltered list for the same time, and not from the file. If that number is right, the file is incomplete, has an unclosed quote, or has lines that are not charges",
+            "the export does not have {} different ids and rows without an id. Take --count from the provider's unfiltered list for the same time, and not from the file. If that number is right, the file is incomplete, has an unclosed quote, or has lines that are not charges",
             arguments.count
         )));
     }
@@ -119,7 +119,7 @@ async fn decide_all<'a>(
             continue;
         };
         // This check can need a request, so it comes last.
-        if !matches!(action, Action::ByHand(_) | Action::PaidTwice)
+        if !matches!(action, Action::ByHand(_) | Action::PaidTwice(_))
             && let Some(run) = entry.id.run()
             && has_expired_run(client, table, &run, evidence.scan.get(&run), now).await?
         {
@@ -155,7 +155,8 @@ async fn apply(
         let Entry { id, record, .. } = *decision.entry;
         let steps = match &decision.action {
             Action::Store(result) => with_result(record, step, result),
-            _ => with_new_windows(record),
+            Action::CallAgain => with_new_windows(record),
+            Action::Ready | Action::ByHand(_) | Action::PaidTwice(_) => continue,
         };
         let stored = store_steps(client, table, id, record, &steps).await;
         decision.is_applied = stored.map_err(after_changes(changed))?;

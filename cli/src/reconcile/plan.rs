@@ -1,6 +1,6 @@
 //! The plan of `reconcile`, as text and as JSON.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use serde_json::{Value, json};
@@ -38,7 +38,7 @@ impl<'a> Plan<'a> {
             Action::CallAgain => 1,
             Action::Ready => 2,
             Action::ByHand(_) => 3,
-            Action::PaidTwice => 4,
+            Action::PaidTwice(_) => 4,
         });
         Self {
             period,
@@ -54,7 +54,7 @@ impl<'a> Plan<'a> {
 
     pub(super) fn needs_operator(&self) -> bool {
         let mut actions = self.decisions.iter().map(|decision| &decision.action);
-        actions.any(|action| matches!(action, Action::ByHand(_) | Action::PaidTwice))
+        actions.any(|action| matches!(action, Action::ByHand(_) | Action::PaidTwice(_)))
     }
 
     pub(super) fn text(&self) -> String {
@@ -68,10 +68,10 @@ impl<'a> Plan<'a> {
         for Decision { entry, action, .. } in &self.decisions {
             let detail = match action {
                 Action::Store(detail) | Action::ByHand(detail) => format!(": {detail}"),
-                Action::PaidTwice => {
-                    ": refund the other charge. More: docs/operating.md#if-it-is-too-late"
-                        .to_owned()
-                }
+                Action::PaidTwice(ids) => format!(
+                    ": of {}, refund each charge that the order does not use. More: docs/operating.md#if-it-is-too-late",
+                    list(ids)
+                ),
                 Action::CallAgain | Action::Ready => String::new(),
             };
             let _ = writeln!(text, "{:<11} {}{detail}", action.name(), entry.id);
@@ -107,7 +107,7 @@ impl<'a> Plan<'a> {
                 let (result, reason) = match action {
                     Action::Store(result) => (Some(result), None),
                     Action::ByHand(reason) => (None, Some(reason)),
-                    Action::CallAgain | Action::Ready | Action::PaidTwice => (None, None),
+                    Action::CallAgain | Action::Ready | Action::PaidTwice(_) => (None, None),
                 };
                 json!({
                     "record_id": entry.id.as_str(),
@@ -124,4 +124,8 @@ impl<'a> Plan<'a> {
             "records": Value::from_iter(records),
         })
     }
+}
+
+fn list(ids: &BTreeSet<String>) -> String {
+    Vec::from_iter(ids.iter().map(String::as_str)).join(", ")
 }

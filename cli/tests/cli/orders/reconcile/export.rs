@@ -75,10 +75,8 @@ async fn blank_lines_are_ignored_but_a_shifted_row_is_refused() {
     let told = outage.reconcile_file(&format!("{file}\n  \n,,,,,\n"), 3, "--dry-run");
     told.expect(0, &[PLAN]);
     let told = outage.reconcile_file(&file.replace("\"9.00\"", "9,00"), 3, "--dry-run");
-    told.expect(
-        2,
-        &["line 2 of payments.csv does not have one cell for each header"],
-    );
+    let row = r#"the row of payments.csv that begins with ["ch_42", "#;
+    told.expect(2, &[row, "does not have one cell for each header"]);
 }
 
 #[tokio::test]
@@ -86,7 +84,77 @@ async fn a_line_with_a_total_does_not_make_up_for_a_missing_charge() {
     let mut outage = Outage::between_two_orders(2).await;
     outage.rows.remove(1);
     let file = format!("{}Total,,27.00,0.00,,\n", csv(&outage.rows));
-    let command = |yes: &str| outage.reconcile_file(&file, 3, yes);
-    let reason = "line 4 of payments.csv has no id or no status";
-    outage.expect_no_change(command, 2, reason).await;
+    for file in [file.replace('\n', "\r\n"), file] {
+        let command = |yes: &str| outage.reconcile_file(&file, 3, yes);
+        let reason = r#"begins with ["Total", "", "27.00"] has no status"#;
+        outage.expect_no_change(command, 2, reason).await;
+    }
+}
+
+#[tokio::test]
+async fn a_repeated_header_does_not_make_up_for_a_missing_charge() {
+    let outage = Outage::between_two_orders(2).await;
+    for byte_order_mark in ["", "\u{feff}"] {
+        let (first, second) = (csv(&outage.rows[..1]), csv(&outage.rows[2..]));
+        let file = format!("{first}{byte_order_mark}{second}");
+        let command = |yes: &str| outage.reconcile_file(&file, 3, yes);
+        outage
+            .expect_no_change(command, 2, "repeats the headers")
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn a_charge_in_two_downloads_is_not_paid_twice() {
+    let outage = Outage::between_two_orders(2).await;
+    let mut again = outage.rows[0].clone();
+    again.note = "edited between the downloads".to_owned();
+    let mut rows = [&outage.rows[..], &[again]].concat();
+    assert_eq!(outage.plan(&rows), "1 call again, 1 store");
+
+    rows[3].id = "ch_second".to_owned();
+    let told = outage.reconcile(&rows, "--dry-run");
+    told.expect(1, &["paid twice  orders#o-0: of ch_42, ch_second, refund"]);
+}
+
+#[tokio::test]
+async fn each_incomplete_payment_counts_once_and_is_never_paid() {
+    let outage = Outage::between_two_orders(2).await;
+    let incomplete = |reference: &str| {
+        let mut row = outage.rows[0].clone();
+        row.id.clear();
+        row.status = "requires_payment_method";
+        reference.clone_into(&mut row.reference);
+        row
+    };
+    let others = ["cart-1", "cart-2", "cart-2"].map(incomplete);
+    let file = csv(&[&outage.rows[..], &others].concat());
+    outage
+        .reconcile_file(&file, 5, "--dry-run")
+        .expect(0, &[PLAN]);
+
+    for status in ["requires_action", "Paid"] {
+        let mut rows = outage.rows.clone();
+        rows[1].id.clear();
+        rows[1].status = status;
+        assert_eq!(outage.plan(&rows), "1 by hand, 1 call again");
+    }
+}
+
+#[tokio::test]
+async fn several_statuses_can_mean_paid() {
+    let outage = Outage::between_two_orders(2).await;
+    let mut rows = outage.rows.clone();
+    rows[1].status = "paidout";
+    assert_eq!(outage.plan(&rows), "1 by hand, 1 call again");
+    let told = outage.reconcile(&rows, "--dry-run --paid paidout");
+    told.expect(0, &[PLAN]);
+}
+
+#[tokio::test]
+async fn the_error_for_a_missing_refunded_amount_rules_out_a_row_for_each_refund() {
+    let outage = Outage::between_two_orders(2).await;
+    let file = csv(&outage.rows).replacen("Amount Refunded", "Fee", 1);
+    let told = outage.reconcile_file(&file, 3, "--dry-run");
+    told.expect(2, &["a separate row for each refund can't be used"]);
 }
