@@ -14,9 +14,15 @@ use crate::failure::Failure;
 use crate::interrupt;
 use crate::output::{Exit, Progress, tell};
 
+pub(crate) struct Amounts {
+    pub(crate) by_record: AmountsByRecord,
+    /// Whether the queue may have messages that were not read.
+    pub(crate) may_have_more: bool,
+}
+
 /// The amount of each dead letter, by the id of its record. An amount is `None` unless it is a JSON
 /// integer that is not negative.
-pub(crate) type Amounts = HashMap<String, Vec<Option<u64>>>;
+type AmountsByRecord = HashMap<String, Vec<Option<u64>>>;
 
 /// Reads the queue to its end, and releases its messages. `pointer` leads to the amount in a body.
 /// Also returns whether the whole queue was read.
@@ -31,7 +37,10 @@ pub(crate) async fn read_amounts(
     let mut queue = Queue::open_by_name(&clients.sqs, queue, DEFAULT_HIDE_SECONDS).await?;
     let amounts = read(&mut queue, &judge, pointer).await;
     queue.give_back().await;
-    let amounts = amounts?;
+    let amounts = Amounts {
+        by_record: amounts?,
+        may_have_more: queue.may_have_more(),
+    };
     if interrupt::is_asked() {
         return Err(Failure::new("interrupted; nothing was changed".to_owned()));
     }
@@ -39,8 +48,12 @@ pub(crate) async fn read_amounts(
     Ok((amounts, queue.exit()))
 }
 
-async fn read(queue: &mut Queue<'_>, judge: &Judge, pointer: &str) -> Result<Amounts, Failure> {
-    let mut amounts = Amounts::new();
+async fn read(
+    queue: &mut Queue<'_>,
+    judge: &Judge,
+    pointer: &str,
+) -> Result<AmountsByRecord, Failure> {
+    let mut amounts = AmountsByRecord::new();
     let mut read = 0;
     let mut without_key = 0;
     let progress = Progress::new("messages", Some(queue.size));

@@ -158,7 +158,12 @@ impl Evidence<'_> {
         let amounts = self
             .amounts
             .ok_or("it is paid, but without --queue its amount can't be compared")?;
+        // A message that was not read may be a correction with a different amount.
+        if amounts.may_have_more {
+            return Err("it is paid, but the queue was not read completely, so run the command again in a minute".to_owned());
+        }
         let amounts = amounts
+            .by_record
             .get(entry.id.as_str())
             .ok_or("it is paid, but has no dead-lettered message whose amount could be compared")?;
         match amounts.iter().find(|amount| **amount != Some(charged)) {

@@ -28,13 +28,18 @@ async fn no_result_is_stored_unless_the_dead_letter_has_the_amount_as_an_integer
 }
 
 #[tokio::test]
-async fn a_queue_that_is_not_read_to_its_end_gives_exit_code_3() {
+async fn no_result_is_stored_if_the_queue_is_not_read_to_its_end() {
     let outage = Outage::between_two_orders(3).await;
     let desk = outage.desk();
     desk.queues.lock().unwrap().most_in_flight = Some(2);
     desk.queues.lock().unwrap().is_oldest_first = true;
     let told = reconcile_at(&desk, &csv(&outage.rows), 3, "--dry-run");
-    told.expect(3, &["1 store, 2 call again"]);
+    told.expect(1, &["2 call again, 1 by hand", "again in a minute"]);
+
+    // Without a paid order, only the exit code shows the partial read.
+    let rows = [outage.rows[0].clone(), outage.rows[2].clone()];
+    let told = reconcile_at(&desk, &csv(&rows), 2, "--dry-run");
+    told.expect(3, &["plan        3 call again"]);
 }
 
 #[tokio::test]
