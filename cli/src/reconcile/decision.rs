@@ -1,8 +1,9 @@
 //! Decides what happens to each record, once the export's period is proved.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use lambda_idempotency::internal::MAX_RESULT_BYTES;
+use serde_json::Value;
 
 use super::export::Row;
 use super::ledger::Entry;
@@ -52,6 +53,26 @@ pub(super) struct Evidence<'a> {
     pub(super) template: &'a Template,
     /// `None` without `--queue`.
     pub(super) amounts: Option<&'a Amounts>,
+    /// The declines of the completed records.
+    pub(super) declines: HashSet<Decline>,
+}
+
+/// A saved result that is not that of a paid order, with the statuses of its unpaid charges.
+#[derive(PartialEq, Eq, Hash)]
+pub(super) struct Decline {
+    result: Value,
+    statuses: BTreeSet<String>,
+}
+
+impl Decline {
+    pub(super) fn find(entry: &Entry<'_>, template: &Template) -> Option<Self> {
+        let result = entry.result()?;
+        let is_decline = entry.has_only_unpaid_rows()
+            && entry.rows.iter().all(|row| row.id().is_some())
+            && !template.has_shape(&result);
+        let statuses = entry.rows.iter().map(|row| row.status()).collect();
+        is_decline.then_some(Self { result, statuses })
+    }
 }
 
 impl Evidence<'_> {
@@ -120,6 +141,11 @@ impl Evidence<'_> {
     }
 
     fn settle(&self, entry: &Entry<'_>, step: &Step<'_>) -> Result<Action, String> {
+        // The CLI does not know which statuses are final, but a completed order shows that.
+        let decline = Decline::find(entry, self.template);
+        if decline.is_some_and(|decline| self.declines.contains(&decline)) {
+            return Ok(Action::Ready);
+        }
         let row = match (&entry.rows[..], step.saved) {
             ([], None) => return Ok(Action::CallAgain),
             ([], Some(_)) => return Err("it has a saved result, but no row".to_owned()),

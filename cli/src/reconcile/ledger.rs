@@ -31,6 +31,15 @@ impl Entry<'_> {
         self.step.as_ref()?.began
     }
 
+    pub(super) fn is_completed(&self) -> bool {
+        matches!(self.state, State::Completed | State::DoneAndExpired)
+    }
+
+    /// Returns `None` if the record lacks the step, or if it is a `#redrive` record.
+    pub(super) fn downstream_key(&self) -> Option<String> {
+        self.step.as_ref()?.downstream_key(self.id)
+    }
+
     /// Returns the step's saved result, if it is readable.
     pub(super) fn result(&self) -> Option<Value> {
         self.step.as_ref()?.saved?.parse().ok()
@@ -55,13 +64,19 @@ impl Entry<'_> {
     }
 }
 
+pub(super) struct Ledger<'a> {
+    pub(super) entries: Vec<Entry<'a>>,
+    /// The number of paid rows that have the key of no entry.
+    pub(super) paid_rows_without_record: usize,
+}
+
 pub(super) fn join<'a>(
     scan: &'a Scan,
     export: &'a Export,
     step: &str,
     options: &Records,
     now: Moment,
-) -> Vec<Entry<'a>> {
+) -> Ledger<'a> {
     let mut entries = Vec::new();
     let mut by_key = HashMap::new();
     for (id, record) in scan.records() {
@@ -87,9 +102,13 @@ pub(super) fn join<'a>(
             shares_row: false,
         });
     }
+    let mut paid_rows_without_record = 0;
     for rows in export.charges() {
         let keys = rows.iter().flat_map(Row::possible_keys);
         let owners: BTreeSet<usize> = keys.filter_map(|key| by_key.get(&key).copied()).collect();
+        if owners.is_empty() {
+            paid_rows_without_record += rows.iter().filter(|row| row.is_paid).count();
+        }
         for &owner in &owners {
             if let Some(entry) = entries.get_mut(owner) {
                 entry.rows.extend(rows);
@@ -97,5 +116,8 @@ pub(super) fn join<'a>(
             }
         }
     }
-    entries
+    Ledger {
+        entries,
+        paid_rows_without_record,
+    }
 }

@@ -16,9 +16,9 @@ use std::time::SystemTime;
 use aws_sdk_dynamodb::Client;
 use lambda_idempotency::internal::Moment;
 
-use self::decision::{Action, Evidence};
+use self::decision::{Action, Decline, Evidence};
 use self::export::Export;
-use self::ledger::Entry;
+use self::ledger::{Entry, Ledger};
 use self::period::Period;
 use self::plan::{Decision, Plan};
 use self::template::Template;
@@ -53,7 +53,10 @@ pub(crate) async fn reconcile(arguments: Reconcile) -> Result<Exit, Failure> {
     let clients = Clients::connect_for([table].into_iter().chain(&arguments.queue)).await?;
     let scan = Scan::read(&clients.dynamodb, table, arguments.consumer()).await?;
     let now = Moment::at(SystemTime::now());
-    let entries = ledger::join(&scan, &export, &arguments.step, &arguments.records, now);
+    let Ledger {
+        entries,
+        paid_rows_without_record,
+    } = ledger::join(&scan, &export, &arguments.step, &arguments.records, now);
     let period = match Period::prove(&entries, &template) {
         Ok(period) => period,
         Err(why) => return Ok(refuse(&why)),
@@ -67,14 +70,23 @@ pub(crate) async fn reconcile(arguments: Reconcile) -> Result<Exit, Failure> {
         amounts = Some(read);
         exit = completeness;
     }
+    let completed = entries.iter().filter(|entry| entry.is_completed());
     let evidence = Evidence {
         scan: &scan,
         period: &period,
         template: &template,
         amounts: amounts.as_ref(),
+        declines: completed
+            .filter_map(|entry| Decline::find(entry, &template))
+            .collect(),
     };
     let decisions = decide_all(&clients.dynamodb, table, &entries, &evidence, now).await?;
-    let mut plan = Plan::new(period, export.rows_by_status(), decisions);
+    let mut plan = Plan::new(
+        period,
+        export.rows_by_status(),
+        paid_rows_without_record,
+        decisions,
+    );
     if plan.needs_operator() {
         exit = Exit::Wrong;
     }

@@ -10,7 +10,6 @@ use std::ops::RangeInclusive;
 use super::ledger::Entry;
 use super::template::Template;
 use crate::duration::format_time;
-use crate::records::State;
 
 /// The seconds that the quickest witness can plausibly take from its step to its commit. Any other time
 /// shows that the assumed retention is wrong.
@@ -37,7 +36,7 @@ impl Period {
 
     fn from_witnesses(entries: &[Entry<'_>], template: &Template) -> Result<Self, String> {
         let is_witness = |entry: &&Entry<'_>| {
-            matches!(entry.state, State::Completed | State::DoneAndExpired)
+            entry.is_completed()
                 && entry.began().is_some()
                 && entry.rows_with_result(template).any(|row| row.is_paid)
         };

@@ -14,6 +14,7 @@ use crate::visible::Lines;
 pub(super) struct Plan<'a> {
     pub(super) period: Period,
     pub(super) rows_by_status: BTreeMap<String, usize>,
+    paid_rows_without_record: usize,
     /// In the order in which the changes are made.
     decisions: Vec<Decision<'a>>,
 }
@@ -29,6 +30,7 @@ impl<'a> Plan<'a> {
     pub(super) fn new(
         period: Period,
         rows_by_status: BTreeMap<String, usize>,
+        paid_rows_without_record: usize,
         mut decisions: Vec<Decision<'a>>,
     ) -> Self {
         // The results come first, so that an interrupted run has allowed as few calls as possible. What
@@ -43,6 +45,7 @@ impl<'a> Plan<'a> {
         Self {
             period,
             rows_by_status,
+            paid_rows_without_record,
             decisions,
         }
     }
@@ -65,9 +68,17 @@ impl<'a> Plan<'a> {
             .map(|(status, rows)| format!("{rows} {status:?}"));
         let _ = writeln!(text, "period      {}", self.period);
         let _ = writeln!(text, "rows        {}", Vec::from_iter(statuses).join(", "));
+        if self.paid_rows_without_record > 0 {
+            let _ = writeln!(
+                text,
+                "no record   {} paid rows. If one of them pays for a stuck order, `call again` charges that order twice",
+                self.paid_rows_without_record
+            );
+        }
         for Decision { entry, action, .. } in &self.decisions {
             let detail = match action {
-                Action::Store(detail) | Action::ByHand(detail) => format!(": {detail}"),
+                Action::Store(result) => format!(": {result}"),
+                Action::ByHand(reason) => format!(": {reason} ({})", what_to_look_up(entry)),
                 Action::PaidTwice(ids) => format!(
                     ": of {}, refund each charge that the order does not use. More: docs/operating.md#if-it-is-too-late",
                     list(ids)
@@ -121,8 +132,21 @@ impl<'a> Plan<'a> {
         json!({
             "period": { "start": self.period.start, "end": self.period.end },
             "rows_by_status": self.rows_by_status,
+            "paid_rows_without_record": self.paid_rows_without_record,
             "records": Value::from_iter(records),
         })
+    }
+}
+
+/// Returns what the operator needs to find a record's charges at the provider.
+fn what_to_look_up(entry: &Entry<'_>) -> String {
+    let key = entry.downstream_key();
+    let key = key.as_deref().unwrap_or("unknown");
+    let ids = entry.charge_ids(|_| true);
+    if ids.is_empty() {
+        format!("key {key}; no charge id")
+    } else {
+        format!("key {key}; charge {}", list(&ids))
     }
 }
 

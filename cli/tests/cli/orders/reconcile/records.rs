@@ -107,3 +107,52 @@ async fn a_record_that_has_changed_since_the_scan_is_left_as_it_is() {
     );
     assert_eq!(outage.scene.shown_step("orders#o-2")["result"], DECLINED);
 }
+
+#[tokio::test]
+async fn a_resolved_decline_is_ready_only_if_a_completed_order_shows_the_same() {
+    let mut outage = Outage::between_two_orders(1).await;
+    let resolve = |outage: &Outage, result: &str| {
+        let line = format!("resolve orders#o-1 --step charge --result {result} --replace --yes");
+        outage.scene.run(&line).expect(0, &[]);
+    };
+    resolve(&outage, DECLINED);
+    outage.rows[1].status = "Failed";
+    assert_eq!(outage.plan(&outage.rows), "1 by hand");
+    outage.order(2 * HOUR, Answer::Declined).await;
+    assert_eq!(outage.plan(&outage.rows), "1 ready");
+
+    let mut rows = outage.rows.clone();
+    rows[1].status = "Pending";
+    assert_eq!(outage.plan(&rows), "1 by hand");
+    rows[1].status = "Failed";
+    rows[1].id.clear();
+    assert_eq!(outage.plan(&rows), "1 by hand");
+
+    // The saved result says that the order is paid, in a form that `--result` does not have.
+    resolve(&outage, r#"{"Paid":{"id":"ch_43"}}"#);
+    let mut rows = outage.rows.clone();
+    for refunded in [1, 3] {
+        rows[refunded].status = "Refunded";
+    }
+    assert_eq!(outage.plan(&rows), "1 by hand");
+}
+
+#[tokio::test]
+async fn a_line_that_is_by_hand_has_the_key_and_the_ids_of_its_charges() {
+    let mut outage = Outage::between_two_orders(1).await;
+    outage.rows[1].status = "Pending";
+    let row = &outage.rows[1];
+    let end = format!("(key {}; charge {})\n", row.reference, row.id);
+    let told = outage.reconcile(&outage.rows, "--dry-run");
+    told.expect(1, &["by hand     orders#o-1: ", &end]);
+}
+
+#[tokio::test]
+async fn the_plan_counts_the_paid_rows_that_belong_to_no_record() {
+    let mut outage = Outage::between_two_orders(1).await;
+    let told = outage.reconcile(&outage.rows, "--dry-run");
+    assert!(!told.output.contains("no record"), "{told:?}");
+    outage.rows[1].reference.clear();
+    let told = outage.reconcile(&outage.rows, "--dry-run");
+    told.expect(0, &["no record   1 paid rows", "plan        1 call again"]);
+}
