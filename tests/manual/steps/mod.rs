@@ -1,5 +1,6 @@
 //! The programs of `docs/steps.md`.
 
+mod key_forms;
 mod lookups;
 mod random_ids;
 mod refunds;

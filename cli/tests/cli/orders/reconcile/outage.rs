@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use lambda_idempotency::Outcome;
 use lambda_idempotency::internal::record_id::downstream_key;
+use lambda_idempotency_testing::{Fault, Request, sqs};
 use serde_json::{Value, json};
 
 use crate::bank::{Fate, Rules};
@@ -124,6 +125,24 @@ impl Outage {
         self.prepare(time, answer);
         self.scene.park(id, self.scene.bank.requests()).await;
         self.list_charge(id, time, answer);
+    }
+
+    /// Lets a new order be charged, and lose DynamoDB just before this request.
+    pub(super) async fn interrupt(&mut self, time: i64, request: Request) {
+        let id = format!("o-{}", self.orders);
+        self.orders += 1;
+        self.prepare(time, Answer::Paid);
+        let sandbox = &self.scene.sandbox;
+        if request == Request::Commit {
+            // The reservation's commit succeeds.
+            sandbox.fail(request, Fault::SlowToAnswer(Duration::ZERO));
+        }
+        sandbox.crash_before(request);
+        let service = self.scene.service(self.scene.shop());
+        let delivered = sandbox.deliver(&service, [&sqs::text(body(&id))]).await;
+        assert!(delivered.has_crashed());
+        self.letters.push((id.clone(), body(&id)));
+        self.list_charge(&id, time, Answer::Paid);
     }
 
     fn prepare(&self, time: i64, answer: Answer) {
