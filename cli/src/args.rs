@@ -293,7 +293,7 @@ pub(crate) struct Letters {
     /// The ids of the messages; by default, all messages
     #[arg(value_name = "ID")]
     pub(crate) ids: Vec<String>,
-    /// Appends these messages to deleted-letters.json, and deletes them
+    /// Appends these messages to deleted-letters/letters.json, and deletes them
     #[arg(long, requires = "ids")]
     pub(crate) delete: bool,
     /// Shows what it would delete, and deletes nothing

@@ -1,22 +1,17 @@
 //! `letters`: prints the messages of a queue, or saves and deletes some of them.
 
 use std::collections::BTreeSet;
-use std::fs::OpenOptions;
-use std::io::{self, Write as _};
 
 use aws_sdk_sqs::types::Message;
 use serde_json::{Map, Value, json};
 
-use super::event;
 use super::queue::Queue;
+use super::{backup, event};
 use crate::args::{DEFAULT_HIDE_SECONDS, Letters};
 use crate::clients::Clients;
 use crate::failure::Failure;
 use crate::interrupt;
 use crate::output::{Exit, Progress, print_if_read, tell};
-
-/// The file in the working directory to which each message is appended before it is deleted.
-const SAVED_LETTERS: &str = "deleted-letters.json";
 
 /// Prints or deletes messages, and releases all others, whatever happens.
 pub(crate) async fn letters(arguments: Letters) -> Result<Exit, Failure> {
@@ -100,24 +95,16 @@ async fn delete(
         if interrupt::is_asked() {
             return Err(Failure::new(format!("interrupted before {id} was deleted")));
         }
-        save(message).map_err(|error| {
+        backup::append(&json_line(message)).map_err(|error| {
             Failure::new(format!(
-                "{id} was not deleted, because {SAVED_LETTERS} can't be written: {error}"
+                "{id} was not deleted, because {} can't be written: {error}",
+                backup::FILE
             ))
         })?;
         queue.delete(message).await?;
-        tell(&format!("saved in {SAVED_LETTERS}, and deleted: {id}"));
+        tell(&format!("saved in {}, and deleted: {id}", backup::FILE));
     }
     Ok(())
-}
-
-fn save(message: &Message) -> io::Result<()> {
-    let mut file = OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(SAVED_LETTERS)?;
-    file.write_all(json_line(message).as_bytes())?;
-    file.sync_all()
 }
 
 /// Returns a message under the names that the AWS CLI uses, so that `aws sqs send-message` accepts its

@@ -12,6 +12,7 @@ mod address;
 mod amounts;
 mod assessment;
 mod attributes;
+mod backup;
 mod conflicts;
 mod counts;
 mod decision;

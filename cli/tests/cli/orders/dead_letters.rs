@@ -59,7 +59,8 @@ async fn a_correction_holds_up_only_its_own_order_until_it_is_deleted() {
         .expect(0, &["deleted: m-correction"]);
     assert_eq!(desk.visible(), ["m-first"]);
     let saved: Value =
-        serde_json::from_slice(&fs::read(desk.path("deleted-letters.json")).unwrap()).unwrap();
+        serde_json::from_slice(&fs::read(desk.path("deleted-letters/letters.json")).unwrap())
+            .unwrap();
     assert_eq!(saved["Body"], correction("o-1"));
     desk.scene.run(&resolve(PAID)).expect(0, &["stored"]);
     assert_eq!(

@@ -11,6 +11,7 @@ use crate::bank::Rules;
 use crate::support::error;
 
 const LETTERS: &str = "lambda-idempotency letters dead";
+const BACKUP: &str = "deleted-letters/letters.json";
 
 /// Returns a queue with the twelve messages `m-10` to `m-21`, which takes two receives to read.
 async fn twelve_letters() -> Desk {
@@ -51,9 +52,41 @@ async fn deleted_letters_are_appended_to_their_file() {
     desk.delete("m-11 m-typo")
         .expect(1, &["deleted: m-11", "not found: m-typo"]);
     assert_eq!(desk.visible(), all[2..]);
-    let saved = parse_lines(&fs::read_to_string(desk.path("deleted-letters.json")).unwrap());
+    let saved = parse_lines(&fs::read_to_string(desk.path(BACKUP)).unwrap());
     let ids = Vec::from_iter(saved.iter().map(|letter| &letter["MessageId"]));
     assert_eq!(ids, ["m-10", "m-11"]);
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn the_backup_is_hidden_from_other_users_and_from_git() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    for exists in [false, true] {
+        let desk = twelve_letters().await;
+        if exists {
+            desk.run("mkdir -m 755 deleted-letters").expect(0, &[]);
+        }
+        desk.delete("m-10").expect(0, &[BACKUP]);
+        let mode = |path: &str| fs::metadata(desk.path(path)).unwrap().permissions().mode() & 0o777;
+        assert_eq!(mode("deleted-letters"), 0o700);
+        assert_eq!(mode(BACKUP), 0o600);
+        let ignored = fs::read_to_string(desk.path("deleted-letters/.gitignore")).unwrap();
+        assert_eq!(ignored, "*\n");
+    }
+}
+
+#[tokio::test]
+async fn a_letter_begins_its_own_line_after_a_write_that_failed_halfway() {
+    let desk = twelve_letters().await;
+    let fragment = r#"{"MessageId":"m-10","Bo"#;
+    fs::create_dir(desk.path("deleted-letters")).unwrap();
+    fs::write(desk.path(BACKUP), fragment).unwrap();
+    desk.delete("m-10").expect(0, &["deleted: m-10"]);
+    let saved = fs::read_to_string(desk.path(BACKUP)).unwrap();
+    let (first, rest) = saved.split_once('\n').unwrap();
+    assert_eq!(first, fragment);
+    assert_eq!(parse_lines(rest)[0]["MessageId"], "m-10");
 }
 
 #[tokio::test]
@@ -70,7 +103,7 @@ async fn nothing_is_deleted_without_ids_or_a_confirmation() {
             .expect(code, parts);
         assert_eq!(desk.visible(), all, "{arguments}");
     }
-    assert!(!desk.path("deleted-letters.json").exists());
+    assert!(!desk.path("deleted-letters").exists());
 }
 
 #[tokio::test]
@@ -86,10 +119,10 @@ async fn all_letters_are_released_after_an_error() {
     desk.delete("m-10").expect(2, &["AccessDenied"]);
     assert_eq!(desk.visible(), all);
 
-    fs::remove_file(desk.path("deleted-letters.json")).unwrap();
-    fs::create_dir(desk.path("deleted-letters.json")).unwrap();
+    fs::remove_file(desk.path(BACKUP)).unwrap();
+    fs::create_dir(desk.path(BACKUP)).unwrap();
     desk.delete("m-10")
-        .expect(2, &["m-10 was not deleted", "deleted-letters.json"]);
+        .expect(2, &["m-10 was not deleted", BACKUP]);
     assert_eq!(desk.visible(), all);
 }
 
