@@ -8,6 +8,7 @@ use std::time::SystemTime;
 
 use aws_sdk_sqs::types::Message;
 
+use crate::failure::Failure;
 use crate::output::tell;
 
 /// The limit of SQS.
@@ -19,19 +20,35 @@ const MAX_RETURNS: usize = 10;
 /// each receive, and a large factor keeps their share small.
 const GROWTH: i32 = 4;
 
+/// The time for which one receive hides its messages.
+#[derive(Clone, Copy)]
+struct Timeout {
+    /// When the receive was sent. An `Instant` would not count the time during which this machine
+    /// sleeps.
+    began: SystemTime,
+    seconds: i32,
+}
+
+impl Timeout {
+    /// Returns whether 90 percent of the time have passed.
+    fn is_expiring(self, now: SystemTime) -> bool {
+        let passed = now.duration_since(self.began).unwrap_or_default();
+        passed.as_secs_f64() > 0.9 * f64::from(self.seconds)
+    }
+}
+
 /// The received messages that stay in their queue, unless they are moved.
 pub(super) struct Hidden {
     /// The visibility timeout of the next receive.
     pub(super) seconds: i32,
     /// The latest receipt handle of each message and the visibility timeout of that receive, by
     /// message id.
-    receipts: BTreeMap<String, (String, i32)>,
+    receipts: BTreeMap<String, (String, Timeout)>,
     /// The number of messages that have come back although they were hidden with the current
     /// timeout.
     returns: usize,
-    /// When the last receive was sent, and its visibility timeout. An `Instant` would not count the
-    /// time during which this machine sleeps.
-    last: (SystemTime, i32),
+    /// The visibility timeout of the last receive.
+    last: Timeout,
 }
 
 impl Hidden {
@@ -40,20 +57,28 @@ impl Hidden {
             seconds,
             receipts: BTreeMap::new(),
             returns: 0,
-            last: (SystemTime::now(), seconds),
+            last: Timeout {
+                began: SystemTime::now(),
+                seconds,
+            },
         }
     }
 
     /// Adds the messages of one receive. Returns whether the visibility timeout was raised because
     /// too many messages have come back.
     pub(super) fn add(&mut self, messages: &[Message], asked_at: SystemTime) -> bool {
-        self.last = (asked_at, self.seconds);
+        self.last = Timeout {
+            began: asked_at,
+            seconds: self.seconds,
+        };
         for message in messages {
             if let Some((id, receipt)) = message.message_id().zip(message.receipt_handle()) {
                 let earlier = self
                     .receipts
-                    .insert(id.to_owned(), (receipt.to_owned(), self.seconds));
-                self.returns += usize::from(earlier.is_some_and(|(_, time)| time == self.seconds));
+                    .insert(id.to_owned(), (receipt.to_owned(), self.last));
+                self.returns += usize::from(
+                    earlier.is_some_and(|(_, timeout)| timeout.seconds == self.seconds),
+                );
             }
         }
         let grows = self.returns >= MAX_RETURNS && self.seconds < MAX_VISIBILITY_SECONDS;
@@ -71,8 +96,27 @@ impl Hidden {
 
     /// Returns whether 90 percent of the last batch's visibility timeout have passed.
     pub(super) fn is_last_batch_expiring(&self) -> bool {
-        let (asked_at, seconds) = self.last;
-        asked_at.elapsed().unwrap_or_default().as_secs_f64() > 0.9 * f64::from(seconds)
+        self.last.is_expiring(SystemTime::now())
+    }
+
+    /// Fails if one of these messages was given back, or if its own visibility timeout is over or
+    /// nearly over. SQS accepts an outdated receipt handle, but may not delete its message.
+    pub(super) fn check_deletable(
+        &self,
+        messages: &[Message],
+        now: SystemTime,
+    ) -> Result<(), Failure> {
+        for message in messages {
+            let id = message.message_id().unwrap_or_default();
+            let receipt = self.receipts.get(id);
+            if receipt.is_none_or(|(_, timeout)| timeout.is_expiring(now)) {
+                return Err(Failure::new(format!(
+                    "the time for which {id} was hidden is over or nearly over, so SQS might not \
+                     delete it. Run the command again for the messages that are not reported as deleted"
+                )));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn remove(&mut self, message: &Message) {
@@ -97,5 +141,50 @@ impl Hidden {
     pub(super) fn take(&mut self) -> Vec<String> {
         let all = std::mem::take(&mut self.receipts).into_values();
         all.map(|(receipt, _)| receipt).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::slice;
+    use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+    use aws_sdk_sqs::types::Message;
+
+    use super::Hidden;
+
+    fn message(id: &str) -> Message {
+        Message::builder().message_id(id).receipt_handle(id).build()
+    }
+
+    fn at(seconds: u64) -> SystemTime {
+        UNIX_EPOCH + Duration::from_secs(seconds)
+    }
+
+    #[test]
+    fn a_message_is_not_deleted_once_its_own_receipt_has_nearly_expired() {
+        let early = message("early");
+        let late = message("late");
+        let mut hidden = Hidden::new(300);
+        hidden.add(slice::from_ref(&early), at(0));
+        hidden.add(slice::from_ref(&late), at(200));
+        let both = [late.clone(), early.clone()];
+
+        assert_eq!(hidden.check_deletable(&both, at(269)), Ok(()));
+        let refusal = hidden.check_deletable(&both, at(271)).unwrap_err();
+        assert!(refusal.sentence.contains("early was hidden"), "{refusal}");
+        assert_eq!(hidden.check_deletable(&[late], at(271)), Ok(()));
+
+        hidden.add(&[early], at(310));
+        assert_eq!(hidden.check_deletable(&both, at(311)), Ok(()));
+    }
+
+    #[test]
+    fn a_message_that_was_given_back_is_not_deleted() {
+        let messages = [message("a")];
+        let mut hidden = Hidden::new(300);
+        hidden.add(&messages, at(0));
+        hidden.take();
+        assert!(hidden.check_deletable(&messages, at(1)).is_err());
     }
 }

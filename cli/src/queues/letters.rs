@@ -1,6 +1,8 @@
 //! `letters`: prints the messages of a queue, or saves and deletes some of them.
 
 use std::collections::BTreeSet;
+use std::slice;
+use std::time::SystemTime;
 
 use aws_sdk_sqs::types::Message;
 use serde_json::{Map, Value, json};
@@ -90,11 +92,14 @@ async fn delete(
         let question = format!("Delete these {} messages?", messages.len());
         interrupt::confirm(question, "nothing was deleted").await?;
     }
+    // The question can outlast the time for which the messages are hidden.
+    queue.check_deletable(messages, SystemTime::now())?;
     for message in messages {
         let id = message.message_id().unwrap_or_default();
         if interrupt::is_asked() {
             return Err(Failure::new(format!("interrupted before {id} was deleted")));
         }
+        queue.check_deletable(slice::from_ref(message), SystemTime::now())?;
         backup::append(&json_line(message)).map_err(|error| {
             Failure::new(format!(
                 "{id} was not deleted, because {} can't be written: {error}",

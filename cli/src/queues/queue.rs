@@ -328,6 +328,15 @@ impl<'a> Queue<'a> {
         }
     }
 
+    /// Fails unless each of these messages is still hidden for long enough to delete it.
+    pub(super) fn check_deletable(
+        &self,
+        messages: &[Message],
+        now: SystemTime,
+    ) -> Result<(), Failure> {
+        self.kept.check_deletable(messages, now)
+    }
+
     /// Notes the id that a message has got in another queue.
     pub(super) fn note_moved(&mut self, message: &Message, new_id: String) {
         let body = self.moved_bodies.hasher().hash_one(&message.body);
