@@ -225,6 +225,9 @@ pub(crate) struct QueueOptions {
     #[arg(long, value_name = "SECONDS", default_value_t = DEFAULT_HIDE_SECONDS, value_parser = clap::value_parser!(i32).range(1..=43_200))]
     #[arg(hide_short_help = true, verbatim_doc_comment)]
     pub(crate) hide: i32,
+    /// Reads a queue that has a redrive policy without asking
+    #[arg(long)]
+    pub(crate) yes: bool,
 }
 
 #[derive(Debug, Args)]
@@ -299,7 +302,7 @@ pub(crate) struct Letters {
     /// Shows what it would delete, and deletes nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Deletes without asking
+    /// Deletes without asking, and reads a queue even if it has a redrive policy
     #[arg(long)]
     pub(crate) yes: bool,
 }

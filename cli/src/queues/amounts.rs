@@ -31,10 +31,11 @@ pub(crate) async fn read_amounts(
     queue: &str,
     function: &Function,
     pointer: &str,
+    yes: bool,
 ) -> Result<(Amounts, Exit), Failure> {
     let judge = Judge::new(clients.dynamodb.clone(), function)?;
     check_account(&clients.sqs, queue, &function.table).await?;
-    let mut queue = Queue::open_by_name(&clients.sqs, queue, DEFAULT_HIDE_SECONDS).await?;
+    let mut queue = Queue::open_by_name(&clients.sqs, queue, DEFAULT_HIDE_SECONDS, yes).await?;
     let amounts = read(&mut queue, &judge, pointer).await;
     queue.give_back().await;
     let amounts = Amounts {

@@ -18,7 +18,8 @@ use crate::output::{Exit, Progress, print_if_read, tell};
 /// Prints or deletes messages, and releases all others, whatever happens.
 pub(crate) async fn letters(arguments: Letters) -> Result<Exit, Failure> {
     let sqs = Clients::connect_for([&arguments.queue]).await?.sqs;
-    let mut queue = Queue::open_by_name(&sqs, &arguments.queue, DEFAULT_HIDE_SECONDS).await?;
+    let mut queue =
+        Queue::open_by_name(&sqs, &arguments.queue, DEFAULT_HIDE_SECONDS, arguments.yes).await?;
     let exit = print_and_delete(&mut queue, &arguments).await;
     queue.give_back().await;
     Ok(exit?.or_worse(queue.release_exit()))

@@ -95,14 +95,17 @@ impl<'a> Queue<'a> {
         table: &str,
     ) -> Result<Self, Failure> {
         check_account(client, &options.name, table).await?;
-        Self::open_by_name(client, &options.name, options.hide).await
+        Self::open_by_name(client, &options.name, options.hide, options.yes).await
     }
 
     /// Finds a queue by its name, URL or ARN. Each receive hides its messages for `hide` seconds.
+    ///
+    /// If the queue has a redrive policy, it asks whether to read the queue, unless `yes` is set.
     pub(super) async fn open_by_name(
         client: &'a Client,
         queue: &str,
         hide: i32,
+        yes: bool,
     ) -> Result<Self, Failure> {
         let url = url(client, queue, None).await?;
         let Attributes {
@@ -113,8 +116,11 @@ impl<'a> Queue<'a> {
         } = Attributes::read(client, &url, queue).await?;
         if counts_receives {
             tell(&format!(
-                "warning: {queue} has a dead-letter queue of its own. Each time the CLI reads a message, even in a dry run, that counts toward `maxReceiveCount`"
+                "warning: {queue} has a dead-letter queue of its own. Each time the CLI reads a message, even in a dry run, that counts toward `maxReceiveCount`, so healthy messages can move to that dead-letter queue"
             ));
+            if !yes {
+                interrupt::confirm("Read this queue?".to_owned(), "no message was read").await?;
+            }
         }
         interrupt::listen();
         Ok(Self {

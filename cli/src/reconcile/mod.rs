@@ -65,8 +65,14 @@ pub(crate) async fn reconcile(arguments: Reconcile) -> Result<Exit, Failure> {
     let mut exit = Exit::Clean;
     let mut amounts = None;
     if let Some((queue, pointer)) = arguments.queue.as_ref().zip(arguments.amount.as_ref()) {
-        let (read, completeness) =
-            read_amounts(&clients, queue, &arguments.function(), pointer).await?;
+        let (read, completeness) = read_amounts(
+            &clients,
+            queue,
+            &arguments.function(),
+            pointer,
+            arguments.yes,
+        )
+        .await?;
         amounts = Some(read);
         exit = completeness;
     }

@@ -87,7 +87,7 @@ fn a_conflict_that_cannot_be_found_beforehand_names_the_moved_message() {
         .faults
         .insert("GetQueueAttributes", (200, policy.to_string()));
     for queues in [crowded, chained] {
-        let (told, _) = run_on(queues, "redrive dead --to q");
+        let (told, _) = run_on(queues, "redrive dead --to q --yes");
         told.expect(1, &["not compared beforehand", "m0 was moved before m10"]);
     }
 }

@@ -212,7 +212,7 @@ fn a_fifo_message_without_room_stays_unless_it_is_accepted() {
         let mut queues = Queues::with(&all);
         queues.dead[10]["MessageAttributes"] = letter(10, &[])["MessageAttributes"].take();
         move_before_reading(&mut queues, name);
-        let command = format!("redrive dead --to q.fifo {option}");
+        let command = format!("redrive dead --to q.fifo --yes {option}");
         queues.expect(&command, code, &[part], moved);
     }
 }
@@ -266,7 +266,7 @@ fn no_option_takes_a_risk_for_a_fifo_message_that_is_not_accepted() {
             json!({"N": end.to_string()});
         move_before_reading(&mut queues, "dead.fifo");
         let (endpoint, queues) = queues.serve();
-        let command = format!("redrive dead --to q.fifo --trust-options {options}");
+        let command = format!("redrive dead --to q.fifo --yes --trust-options {options}");
         let function = &FUNCTION[..if options.contains("--key") { 4 } else { 6 }];
         let arguments = command.split(' ').chain(function.iter().copied());
         endpoint

@@ -25,6 +25,7 @@ mod orders;
 mod other_redrives;
 mod output;
 mod queues;
+mod reading;
 mod records;
 mod redrive;
 mod seen_work;

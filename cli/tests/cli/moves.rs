@@ -225,7 +225,7 @@ fn a_queue_with_delayed_messages_is_not_called_empty() {
 #[test]
 fn a_move_that_loses_the_order_says_so() {
     Queues::with("a").expect(
-        "redrive dead.fifo --to q --dry-run",
+        "redrive dead.fifo --to q --dry-run --yes",
         0,
         &["lose their order"],
         "",
@@ -301,7 +301,13 @@ fn signal_keeps_messages(signal: &str) {
         ),
         _ => answer(operation, number, &|_| json!({})),
     });
-    let command = ["redrive", "dead", "--to", "http://127.0.0.1/1/q.fifo"];
+    let command = [
+        "redrive",
+        "dead",
+        "--to",
+        "http://127.0.0.1/1/q.fifo",
+        "--yes",
+    ];
     let told = endpoint.interrupt(signal, &[&command[..], &FUNCTION].concat(), 12);
     assert!(endpoint.count(SEND) < ids.len(), "{told:?}");
     told.expect(3, &["the other messages stay"]);

@@ -153,7 +153,7 @@ fn ctrl_c_ends_a_redrive_between_two_requests_and_tells_what_was_moved() {
             message(&format!("dead-{number}"), &json!({}))
         }),
     });
-    let told = endpoint.interrupt("-INT", &[&REDRIVE[..], &FUNCTION].concat(), 12);
+    let told = endpoint.interrupt("-INT", &[&REDRIVE[..], &FUNCTION, &["--yes"]].concat(), 12);
     told.expect(3, &["interrupted"]);
     let deleted = endpoint.operations();
     let deleted = deleted.iter().filter(|name| *name == "DeleteMessageBatch");

@@ -156,7 +156,7 @@ fn side_effects_of_reading_a_queue_are_told() {
         ),
     ] {
         failing(Queues::with("a"), operation, answer).expect(
-            "replay-check dead",
+            "replay-check dead --yes",
             code,
             &[part],
             "",
@@ -246,7 +246,7 @@ fn a_former_source_counts_even_if_it_shows_late() {
         let answer =
             json!({"Attributes": {"ApproximateNumberOfMessages": count, "RedrivePolicy": policy}});
         failing(queues, "GetQueueAttributes", (200, answer.to_string())).expect(
-            &format!("redrive dead --to charges {option}"),
+            &format!("redrive dead --to charges --yes {option}"),
             3,
             &[part],
             moved,

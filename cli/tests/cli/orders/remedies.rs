@@ -308,7 +308,7 @@ async fn the_current_state_under_a_new_id_repairs_a_fifo_redrive() {
         letter["Attributes"]["MessageGroupId"] = "c-1".into();
         queues.dead.push_back(letter);
         let (sqs, queues) = queues.serve();
-        let redrive = "redrive dead.fifo --to plans.fifo --consumer orders --key body:/id";
+        let redrive = "redrive dead.fifo --to plans.fifo --yes --consumer orders --key body:/id";
         let dry_run = scene.run_with_sqs(&sqs, &format!("{redrive} --dry-run"));
         dry_run.expect(0, &["0 held\nthese messages come after the newer ones"]);
         scene.run_with_sqs(&sqs, redrive).expect(0, &["moved 1"]);
