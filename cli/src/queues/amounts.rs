@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::address::check_account;
 use super::judge::Judge;
 use super::queue::Queue;
-use crate::args::{DEFAULT_HIDE_SECONDS, Function};
+use crate::args::Function;
 use crate::clients::Clients;
 use crate::failure::Failure;
 use crate::interrupt;
@@ -35,7 +35,7 @@ pub(crate) async fn read_amounts(
 ) -> Result<(Amounts, Exit), Failure> {
     let judge = Judge::new(clients.dynamodb.clone(), function)?;
     check_account(&clients.sqs, queue, &function.table).await?;
-    let mut queue = Queue::open_by_name(&clients.sqs, queue, DEFAULT_HIDE_SECONDS, yes).await?;
+    let mut queue = Queue::open_by_name(&clients.sqs, queue, None, yes).await?;
     let amounts = read(&mut queue, &judge, pointer).await;
     queue.give_back().await;
     let amounts = Amounts {

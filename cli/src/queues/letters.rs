@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use super::queue::Queue;
 use super::{backup, event};
-use crate::args::{DEFAULT_HIDE_SECONDS, Letters};
+use crate::args::Letters;
 use crate::clients::Clients;
 use crate::failure::Failure;
 use crate::interrupt;
@@ -18,8 +18,7 @@ use crate::output::{Exit, Progress, print_if_read, tell};
 /// Prints or deletes messages, and releases all others, whatever happens.
 pub(crate) async fn letters(arguments: Letters) -> Result<Exit, Failure> {
     let sqs = Clients::connect_for([&arguments.queue]).await?.sqs;
-    let mut queue =
-        Queue::open_by_name(&sqs, &arguments.queue, DEFAULT_HIDE_SECONDS, arguments.yes).await?;
+    let mut queue = Queue::open_by_name(&sqs, &arguments.queue, None, arguments.yes).await?;
     let exit = print_and_delete(&mut queue, &arguments).await;
     queue.give_back().await;
     Ok(exit?.or_worse(queue.release_exit()))

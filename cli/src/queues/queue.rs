@@ -22,7 +22,7 @@ use super::entries::ordered_group;
 use super::hidden::Hidden;
 use super::identity::{ORIGINAL_ID, attribute, is_full};
 use super::receive::receive;
-use crate::args::QueueOptions;
+use crate::args::{DEFAULT_HIDE_SECONDS, QueueOptions};
 use crate::arn::Arn;
 use crate::failure::{Failure, cannot};
 use crate::interrupt;
@@ -40,6 +40,8 @@ const WAITS: [i32; 3] = [1, 1, 0];
 const SPARE_RECEIVES: usize = 10;
 /// The number of consecutive failed requests after which the command stops giving messages back.
 const MAX_FAILURES: usize = 3;
+/// Follows each remark about unread messages that rests on the approximate counts of SQS.
+const COUNTS_LAG: &str = "SQS's counts lag for about a minute after another command";
 
 /// A queue that is read from its start to its end.
 pub(super) struct Queue<'a> {
@@ -60,6 +62,7 @@ pub(super) struct Queue<'a> {
     pub(super) counts_receives: bool,
     seen: HashSet<String>,
     kept: Hidden,
+    has_hide_option: bool,
     /// Whether SQS has reported its limit of messages in flight, and no new message has come since.
     is_at_limit: bool,
     /// The number of consecutive received messages that were seen before. Messages come back when
@@ -95,16 +98,17 @@ impl<'a> Queue<'a> {
         table: &str,
     ) -> Result<Self, Failure> {
         check_account(client, &options.name, table).await?;
-        Self::open_by_name(client, &options.name, options.hide, options.yes).await
+        Self::open_by_name(client, &options.name, Some(options.hide), options.yes).await
     }
 
-    /// Finds a queue by its name, URL or ARN. Each receive hides its messages for `hide` seconds.
+    /// Finds a queue by its name, URL or ARN. `hide` is the value of `--hide`, if the subcommand has
+    /// that option.
     ///
     /// If the queue has a redrive policy, it asks whether to read the queue, unless `yes` is set.
     pub(super) async fn open_by_name(
         client: &'a Client,
         queue: &str,
-        hide: i32,
+        hide: Option<i32>,
         yes: bool,
     ) -> Result<Self, Failure> {
         let url = url(client, queue, None).await?;
@@ -133,7 +137,8 @@ impl<'a> Queue<'a> {
             behind: 0,
             has_had_full_batch: false,
             seen: HashSet::new(),
-            kept: Hidden::new(hide),
+            kept: Hidden::new(hide.unwrap_or(DEFAULT_HIDE_SECONDS)),
+            has_hide_option: hide.is_some(),
             is_at_limit: false,
             seen_again: 0,
             spare_receives: SPARE_RECEIVES,
@@ -389,13 +394,13 @@ impl<'a> Queue<'a> {
                 "nothing was moved, because the messages of {name} are still hidden after their comparison"
             )),
             0 if self.size > 0 || self.may_lack_reply => Failure::new(format!(
-                "no message of {name} was received (SQS counted about {}): a reply was lost, or they were taken meanwhile; try again in {} seconds",
+                "no message of {name} was received (SQS counted about {}): a reply was lost, or they were taken meanwhile; try again in {} seconds. {COUNTS_LAG}",
                 self.size, self.kept.seconds
             )),
             0 => Failure::new(format!("the queue {name} is empty")),
             hidden => Failure::new(format!(
                 "no message of {name} can be received now: about {hidden} are hidden, because they are delayed, or someone else \
-                 or a command that was killed has received them; try again when their time is over"
+                 or a command that was killed has received them; try again when their time is over. {COUNTS_LAG}"
             )),
         }
     }
@@ -442,7 +447,7 @@ impl<'a> Queue<'a> {
         if left == 0 {
             if self.hidden > 0 || self.may_lack_reply {
                 tell(&format!(
-                    "some messages may not have been {done}: they were hidden at the start, or a reply was lost"
+                    "some messages may not have been {done}: they were hidden at the start, or a reply was lost. {COUNTS_LAG}"
                 ));
             }
             return;
@@ -452,12 +457,16 @@ impl<'a> Queue<'a> {
         } else if is_fifo(self.name()) {
             "a FIFO queue shows the first messages of a group only, until they are gone"
         } else if self.seen_again > self.seen.len() {
-            "those that stay were redelivered too soon; increase --hide"
+            if self.has_hide_option {
+                "those that stay were redelivered too soon; increase --hide"
+            } else {
+                "those that stay were redelivered too soon"
+            }
         } else {
             "others have received them, or a reply was lost; try again when they are no longer hidden"
         };
         tell(&format!(
-            "about {left} more messages were not {done}: {why}"
+            "about {left} more messages were not {done}: {why}. {COUNTS_LAG}"
         ));
     }
 
