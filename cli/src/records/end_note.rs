@@ -4,11 +4,12 @@
 //! finds the note, and holds the message instead of repeating its work. The function never reads
 //! it.
 
+use std::collections::HashMap;
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
 use aws_sdk_dynamodb::Client;
-use aws_sdk_dynamodb::types::AttributeValue::{Bool, N, S};
+use aws_sdk_dynamodb::types::AttributeValue::{self, Bool, N, S};
 use lambda_idempotency::Delivery;
 use lambda_idempotency::internal::{Moment, Record, Status};
 
@@ -137,16 +138,19 @@ impl EndNote {
         let request = client.get_item().table_name(table).consistent_read(true);
         let found = request.key(ID, S(id(record_id))).send().await;
         let found = found.map_err(cannot(format!("read the notes of redrives in {table}")))?;
-        Ok(found.item.and_then(|item| {
-            let seconds = |name| item.get(name)?.as_n().ok()?.parse::<u64>().ok();
-            seconds(EXPIRATION).filter(|end| *end >= now())?;
-            Some(Self {
-                end: seconds(END)?,
-                work: Work::from_stored(item.get(WORK)?.as_s().ok()?),
-                generation: item.get(GENERATION)?.as_s().ok()?.clone(),
-                had_ended: *item.get(HAD_ENDED)?.as_bool().ok()?,
-            })
-        }))
+        Ok(found.item().and_then(Self::from_item))
+    }
+
+    /// Returns `None` if the item is no such note, or if the note has expired.
+    pub(super) fn from_item(item: &HashMap<String, AttributeValue>) -> Option<Self> {
+        let seconds = |name: &str| item.get(name)?.as_n().ok()?.parse::<u64>().ok();
+        seconds(EXPIRATION).filter(|end| *end >= now())?;
+        Some(Self {
+            end: seconds(END)?,
+            work: Work::from_stored(item.get(WORK)?.as_s().ok()?),
+            generation: item.get(GENERATION)?.as_s().ok()?.clone(),
+            had_ended: *item.get(HAD_ENDED)?.as_bool().ok()?,
+        })
     }
 
     pub(crate) async fn write(
@@ -199,7 +203,7 @@ fn generation(record: &Record) -> &str {
 
 /// Returns the id of a record's note. No record id starts with `#`, so this id never equals that of
 /// the note of a move.
-fn id(record_id: &RecordId) -> String {
+pub(super) fn id(record_id: &RecordId) -> String {
     Delivery::identity_value(NOTE, &format!("#end#{record_id}"))
 }
 

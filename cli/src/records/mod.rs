@@ -12,6 +12,7 @@ mod end_note;
 mod forget;
 mod forget_steps;
 mod list;
+mod lookup;
 mod reprocessing;
 mod resolve;
 mod scan;
@@ -44,6 +45,7 @@ use lambda_idempotency::DynamoDbStore;
 use lambda_idempotency::internal::record_id::{check_consumer, whole_key};
 use lambda_idempotency::internal::{Moment, Record, RecordView, Status, Store as _, StoreError};
 
+use self::lookup::ReadRecord;
 use crate::args::Records;
 use crate::clients::{retry_read, store};
 use crate::failure::{Failure, cannot, read_failed};
@@ -100,7 +102,7 @@ async fn record_ids(
 /// Reads the `Idempotency::run` records that belong to a message's record: the call with the same
 /// key, and the reprocessing of a parked stream record with that key.
 async fn read_runs(
-    store: &DynamoDbStore,
+    store: &impl ReadRecord,
     id: &RecordId,
     record: Option<&Record>,
 ) -> Result<Vec<(RecordId, Record)>, Failure> {
@@ -112,7 +114,7 @@ async fn read_runs(
     };
     let mut found = Vec::new();
     for id in id.run().into_iter().chain(redrive) {
-        found.extend(read(store, &id).await?.map(|record| (id, record)));
+        found.extend(store.read_record(&id).await?.map(|record| (id, record)));
     }
     Ok(found)
 }
@@ -120,7 +122,7 @@ async fn read_runs(
 /// Reads what [`read_runs`] reads, and the records of the `run`s that have begun a step inside the
 /// handler or inside its reprocessing, whatever their keys.
 async fn read_all_runs(
-    store: &DynamoDbStore,
+    store: &impl ReadRecord,
     id: &RecordId,
     record: Option<&Record>,
 ) -> Result<Vec<(RecordId, Record)>, Failure> {
@@ -128,7 +130,7 @@ async fn read_all_runs(
     let around = record.into_iter().chain(runs.iter().map(|(_, run)| run));
     for noted in BTreeSet::from_iter(around.flat_map(noted_runs)) {
         if noted != *id && runs.iter().all(|(other, _)| *other != noted) {
-            runs.extend(read(store, &noted).await?.map(|run| (noted, run)));
+            runs.extend(store.read_record(&noted).await?.map(|run| (noted, run)));
         }
     }
     Ok(runs)
@@ -184,17 +186,24 @@ async fn read_with_retries(store: &DynamoDbStore, id: &RecordId) -> Result<Recor
 /// Reads a record.
 async fn read(store: &DynamoDbStore, id: &RecordId) -> Result<Option<Record>, Failure> {
     match read_with_retries(store, id).await {
-        Ok(RecordView::Nothing) => Ok(None),
-        Ok(RecordView::Record(record)) => Ok(Some(record)),
-        Ok(RecordView::Unreadable(problem)) => Err(Failure::new(format!(
-            "the item {id} is not a record of this crate: {problem}"
-        ))),
-        Ok(_) => Err(Failure::new(format!(
-            "the record {id} is of a newer version"
-        ))),
+        Ok(view) => into_record(id, view),
         Err(error) => Err(Failure::new(format!(
             "can't read the record {id}: {}",
             read_failed(error)
+        ))),
+    }
+}
+
+/// Fails if the table has an item under this id that can't be read as a record.
+fn into_record(id: &RecordId, view: RecordView) -> Result<Option<Record>, Failure> {
+    match view {
+        RecordView::Nothing => Ok(None),
+        RecordView::Record(record) => Ok(Some(record)),
+        RecordView::Unreadable(problem) => Err(Failure::new(format!(
+            "the item {id} is not a record of this crate: {problem}"
+        ))),
+        _ => Err(Failure::new(format!(
+            "the record {id} is of a newer version"
         ))),
     }
 }
@@ -231,20 +240,25 @@ async fn is_foreign(
     id: &RecordId,
     record: &Record,
 ) -> Result<bool, Failure> {
-    if record.token.is_some() {
-        return Ok(false);
-    }
-    if record.expiration.is_none() || !is_record(id, record.status.as_str(), false) {
-        return Ok(true);
-    }
-    if record.lease.is_some() {
-        return Ok(false);
+    if let Some(is_foreign) = looks_foreign(id, record) {
+        return Ok(is_foreign);
     }
     // The store leaves out the attributes that it does not know.
     let request = client.get_item().table_name(table).consistent_read(true);
     let found = request.key(ID, AttributeValue::S(id.to_string())).send();
     let found = found.await.map_err(cannot(format!("read the item {id}")))?;
     Ok(found.item().is_some_and(is_user_item))
+}
+
+/// Does the same as [`is_foreign`], or returns `None` if only the item's other attributes can tell.
+fn looks_foreign(id: &RecordId, record: &Record) -> Option<bool> {
+    if record.token.is_some() {
+        return Some(false);
+    }
+    if record.expiration.is_none() || !is_record(id, record.status.as_str(), false) {
+        return Some(true);
+    }
+    record.lease.is_some().then_some(false)
 }
 
 /// Returns whether the result of a step could not be stored or read.

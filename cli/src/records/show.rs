@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::SystemTime;
 
-use aws_sdk_dynamodb::Client;
 use lambda_idempotency::internal::{Moment, Record, Status, hashed_step_name};
 use serde_json::{Value, json};
 
 use super::age::{Age, age};
+use super::lookup::{Lookup, ReadRecord as _};
 use super::scan::Scan;
 use super::step::Step;
 use super::{
-    EndNote, State, UNLISTED, calls, doubt, is_foreign, is_unreadable, may_be_parked, noted_runs,
-    read, read_all_runs, record_ids, short, until,
+    EndNote, State, UNLISTED, calls, doubt, is_unreadable, may_be_parked, noted_runs,
+    read_all_runs, record_ids, short, until,
 };
 use crate::args::{Records, Show};
-use crate::clients::{Clients, store};
+use crate::clients::Clients;
 use crate::explain::Topic;
 use crate::failure::Failure;
 use crate::output::{Exit, print, print_json, tell};
@@ -40,24 +40,25 @@ impl From<Record> for Found {
 /// Prints records. A key without a record gives exit code 1, so that a script can ask whether a key
 /// is known.
 pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
-    let client = Clients::connect_for([&arguments.records.table])
-        .await?
-        .dynamodb;
-    let ids = match &arguments.records.consumer {
-        Some(consumer) if arguments.unfinished => {
-            unfinished_ids(&client, &arguments.records.table, consumer).await?
-        }
-        _ => record_ids(&client, &arguments.records, &arguments.keys).await?,
+    let table = &arguments.records.table;
+    let client = Clients::connect_for([table]).await?.dynamodb;
+    let scan = match &arguments.records.consumer {
+        Some(consumer) if arguments.unfinished => Some(Scan::read(&client, table, consumer).await?),
+        _ => None,
+    };
+    let ids = match &scan {
+        Some(scan) => unfinished_ids(scan),
+        None => record_ids(&client, &arguments.records, &arguments.keys).await?,
     };
     // Several messages can share a `run`, whose record is printed only once.
     let mut shown = BTreeSet::from_iter(ids.iter().cloned());
-    let store = store(client.clone(), &arguments.records.table);
+    let lookup = Lookup::new(&client, table, scan.as_ref());
     let now = Moment::at(SystemTime::now());
     let mut exit = Exit::Clean;
     let mut records: Vec<(RecordId, Found)> = Vec::new();
     let mut failures = Vec::new();
     for (position, id) in ids.iter().enumerate() {
-        let record = match read(&store, id).await {
+        let record = match lookup.read_record(id).await {
             Ok(record) => record,
             Err(Failure { sentence: why, .. }) => {
                 failures.push(why);
@@ -65,7 +66,7 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             }
         };
         if let Some(record) = &record
-            && is_foreign(&client, &arguments.records.table, id, record).await?
+            && lookup.is_foreign(id, record).await?
         {
             tell(&format!(
                 "warning: {id} looks like one of your own items, not like an idempotency record: check --table"
@@ -73,7 +74,7 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
         }
         let key = arguments.keys.get(position);
         let doubt = key.and_then(|key| doubt(key, &arguments.records));
-        let runs = read_all_runs(&store, id, record.as_ref()).await;
+        let runs = read_all_runs(&lookup, id, record.as_ref()).await;
         let runs = runs
             .map_err(|why| failures.push(why.sentence))
             .unwrap_or_default();
@@ -82,9 +83,7 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             record.map_or(Found::Nothing(doubt), Found::from),
         )];
         found.extend(runs.into_iter().map(|(id, record)| (id, record.into())));
-        if let Err(Failure { sentence: why, .. }) =
-            add_notes(&client, &arguments.records.table, id, &mut found).await
-        {
+        if let Err(Failure { sentence: why, .. }) = add_notes(&lookup, id, &mut found).await {
             tell(&format!("not checked: work whose record is gone: {why}"));
             exit = exit.or_worse(Exit::Unchecked);
             if let Some((_, first @ Found::Nothing(None))) = found.first_mut() {
@@ -120,12 +119,7 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
     }
 }
 
-async fn unfinished_ids(
-    client: &Client,
-    table: &str,
-    consumer: &str,
-) -> Result<Vec<RecordId>, Failure> {
-    let scan = Scan::read(client, table, consumer).await?;
+fn unfinished_ids(scan: &Scan) -> Vec<RecordId> {
     let unfinished = scan
         .records()
         .filter(|(id, record)| scan.is_unfinished(id, record));
@@ -135,14 +129,13 @@ async fn unfinished_ids(
         ids.len(),
         scan.records().len()
     ));
-    Ok(ids)
+    ids
 }
 
 /// Adds the work that a redrive has noted for this id and for the `run` call with the same key,
 /// unless their records still show that work.
 async fn add_notes(
-    client: &Client,
-    table: &str,
+    lookup: &Lookup<'_>,
     id: &RecordId,
     all: &mut Vec<(RecordId, Found)>,
 ) -> Result<(), Failure> {
@@ -151,7 +144,7 @@ async fn add_notes(
             Found::Record(record) if *other == id => Some(&**record),
             _ => None,
         });
-        let note = EndNote::read(client, table, &id).await?;
+        let note = lookup.end_note(&id).await?;
         if let Some(note) = note.filter(|note| note.knows_more_than(record)) {
             all.retain(|(other, found)| *other != id || matches!(found, Found::Record(_)));
             all.push((id, Found::Gone(note)));

@@ -31,6 +31,7 @@ mod redrive;
 mod seen_work;
 mod sources;
 mod support;
+mod unfinished;
 mod verdicts;
 
 // The handler of `templates/orders` expects these three at the root of its crate.

@@ -2,7 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use lambda_idempotency::{Attempt, HandlerError};
+use lambda_idempotency::{Attempt, Delivery, HandlerError};
 use serde_json::{Value, json};
 
 use super::{DECLINED, PAID, Scene, body, resolve};
@@ -111,4 +111,27 @@ async fn a_key_that_contains_the_marker_of_a_run_has_its_run_shown() {
         ];
         scene.run(line).expect(0, &records);
     }
+}
+
+#[tokio::test]
+async fn the_scan_finds_the_note_of_a_run_whose_record_is_gone() {
+    let scene = Scene::in_doubt().await;
+    let run = "orders#%run#o-1";
+    let deletion = json!({ "TableName": "records", "Key": { "id": { "S": run } } });
+    assert_eq!(scene.forward("DeleteItem", &deletion).0, 200);
+    let note = json!({ "TableName": "records", "Item": {
+        "id": { "S": Delivery::identity_value("#moved", &format!("#end#{run}")) },
+        "record_end": { "N": "1" },
+        "work": { "S": "completed" },
+        "record_life": { "S": "t" },
+        "had_ended": { "BOOL": true },
+        "expiration": { "N": u32::MAX.to_string() },
+    }});
+    assert_eq!(scene.forward("PutItem", &note).0, 200);
+
+    let gone = format!("{run}: a record is gone, but a redrive has seen it completed");
+    scene.run("show orders#o-1").expect(0, &[&gone]);
+    let told = scene.run("show --unfinished --consumer orders");
+    told.expect(0, &[&gone, "1 of 1 records are unfinished"]);
+    assert!(!told.errors.contains("not records"), "{told:?}");
 }
