@@ -317,6 +317,8 @@ pub(crate) struct Show {
     #[arg(verbatim_doc_comment)]
     pub(crate) keys: Vec<String>,
     /// Shows the unfinished records, and the parked ones that are not reprocessed
+    ///
+    /// Without --json, it also lists the ids of skipped stream records.
     #[arg(long, conflicts_with = "keys", requires = "consumer")]
     pub(crate) unfinished: bool,
     #[command(flatten)]

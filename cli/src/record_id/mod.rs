@@ -10,6 +10,9 @@ use std::fmt;
 
 use lambda_idempotency::internal::record_id::{HASHED, Namespace, REDRIVE};
 
+/// The start of the `run` key under which a skipped stream record is saved. A SHA-256 follows it.
+const SKIPPED: &str = "skipped#";
+
 /// The id of an item in the idempotency table. Two ids are equal if their texts are.
 #[derive(Clone, Debug)]
 pub(crate) struct RecordId {
@@ -143,6 +146,14 @@ impl RecordId {
     /// Returns whether this is the id of a reprocessing, or of a `run` whose key is not known.
     pub(crate) fn may_reprocess(&self) -> bool {
         self.is_run() && self.key().is_none_or(|key| key.ends_with(REDRIVE))
+    }
+
+    /// Returns whether the library saves a skipped stream record under this id.
+    pub(crate) fn is_skipped(&self) -> bool {
+        let is_sha256 =
+            |text: &str| text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let hash = self.key().and_then(|key| key.strip_prefix(SKIPPED));
+        self.is_run() && hash.is_some_and(is_sha256)
     }
 
     fn key(&self) -> Option<&str> {

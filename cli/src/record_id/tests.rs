@@ -112,3 +112,11 @@ fn a_foreign_id_and_that_of_a_request_have_no_related_ids() {
         assert_eq!(related, [None, None, None, None], "{text}");
     }
 }
+
+#[test]
+fn only_the_id_of_a_saved_stream_record_is_skipped() {
+    let hash = "0a".repeat(32);
+    assert!(RecordId::parse(&format!("c#%run#skipped#{hash}")).is_skipped());
+    assert!(!RecordId::parse(&format!("c#skipped#{hash}")).is_skipped());
+    assert!(!RecordId::parse("c#%run#skipped#o-1").is_skipped());
+}

@@ -112,6 +112,11 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             .map(|(id, found)| text(id, found, now, &arguments.records));
         print(&all.collect::<String>())?;
     }
+    if let Some(scan) = &scan
+        && !arguments.json
+    {
+        print(&skipped_section(scan))?;
+    }
     if failures.is_empty() {
         Ok(exit)
     } else {
@@ -130,6 +135,28 @@ fn unfinished_ids(scan: &Scan) -> Vec<RecordId> {
         scan.records().len()
     ));
     ids
+}
+
+/// Lists the ids of the skipped stream records, if there are any. They are not unfinished, but each
+/// may be the only copy of its data, and expires.
+fn skipped_section(scan: &Scan) -> String {
+    let ids = Vec::from_iter(
+        scan.records()
+            .map(|(id, _)| id)
+            .filter(|id| id.is_skipped()),
+    );
+    let mut text = Lines::default();
+    if !ids.is_empty() {
+        let _ = writeln!(
+            text,
+            "{} stream records were skipped, and are saved until they expire. More: docs/operating.md#a-stream-record-was-skipped",
+            ids.len()
+        );
+    }
+    for id in ids {
+        let _ = writeln!(text, "  {id}");
+    }
+    text.0
 }
 
 /// Adds the work that a redrive has noted for this id and for the `run` call with the same key,

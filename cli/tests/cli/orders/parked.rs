@@ -492,11 +492,22 @@ async fn the_runbook_prints_skipped_records_and_forget_erases_them() {
     };
     stream.drain(&scene.sandbox, function).await;
 
-    let shown = scene.run_block("## A stream record was skipped", "");
+    let listed = scene.run_block("## A stream record was skipped", "");
+    listed.expect(
+        0,
+        &[
+            "0 of 3 records are unfinished",
+            "2 stream records were skipped",
+        ],
+    );
+    let as_json = scene.run_block("## A stream record was skipped", "--json");
+    assert_eq!(as_json.output, "[]\n");
+
+    let ids = Vec::from_iter(listed.output.lines().skip(1).map(str::trim));
+    let shown = scene.run(&format!("show {}", ids.join(" ")));
     shown.expect(0, &[":117}", ":118}"]);
     assert!(!shown.output.contains(":100}"), "{}", shown.output);
-    for line in shown.output.lines().filter(|line| !line.starts_with(' ')) {
-        let (id, _) = line.split_once(": ").unwrap();
+    for id in ids {
         scene.run(&format!("forget {id} --yes")).expect(0, &[]);
     }
     assert_eq!(scene.sandbox.records().await.unwrap().len(), 1);
