@@ -26,6 +26,11 @@ const EVENTS: [&str; 7] = [
     "MQ",
     "DocumentDB",
 ];
+/// The properties with the settings of a Kafka consumer, for each kind of cluster.
+const KAFKA_CONFIGS: [&str; 2] = [
+    "AmazonManagedKafkaEventSourceConfig",
+    "SelfManagedKafkaEventSourceConfig",
+];
 
 /// Returns the events of a SAM function that become mappings.
 pub(super) fn events(function: Resource<'_>) -> impl Iterator<Item = Resource<'_>> {
@@ -108,14 +113,10 @@ pub(super) fn read(scene: &Scene<'_>, function: Resource<'_>, mapping: Resource<
             bisects: scene.flag(properties, &["BisectBatchOnFunctionError"]),
             has_tumbling_window: number(&["TumblingWindowInSeconds"])
                 .map(|seconds| seconds > Some(0)),
-            is_shared: is_word(
-                scene,
-                &scene.at(
-                    properties,
-                    &["SelfManagedKafkaEventSourceConfig", "ConsumptionMode"],
-                ),
-                "queue",
-            ),
+            is_shared: any(KAFKA_CONFIGS.into_iter().map(|config| {
+                let mode = scene.at(properties, &[config, "ConsumptionMode"]);
+                is_word(scene, &mode, "queue")
+            })),
         },
     }
 }

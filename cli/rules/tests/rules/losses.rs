@@ -241,6 +241,16 @@ fn kafka_gives_up_records_without_a_limit_in_queue_mode_or_with_a_destination() 
 }
 
 #[test]
+fn queue_mode_is_found_on_amazon_msk() {
+    let topic = Stack::good()
+        .with(STREAM)
+        .with("events/In: { Type: MSK, Properties: @event@ }");
+    assert!(!codes(&topic.report()).contains(&"LI031"));
+    let queue = topic.with("event/AmazonManagedKafkaEventSourceConfig: { ConsumptionMode: Queue }");
+    assert!(codes(&queue.report()).contains(&"LI031"));
+}
+
+#[test]
 #[rustfmt::skip]
 fn an_alarm_on_a_metric_that_sqs_does_not_write_shows_nothing() {
     Stack::good().expect(&[
