@@ -10,7 +10,7 @@
 use std::ops::RangeInclusive;
 
 use super::Feed;
-use super::verdict::{Problem, Ruling, Verdict, together};
+use super::verdict::{Problem, Ruling, Shortfall, Verdict, together};
 use crate::model::{Function, Mapping, Queue, Read, Source};
 
 pub(super) const CONCURRENCY: RangeInclusive<u64> = 2..=1_000;
@@ -127,7 +127,7 @@ fn queue_limits(feed: &Feed<'_>) -> [Verdict; 9] {
 
 fn within(
     place: &'static str,
-    name: &str,
+    name: &'static str,
     value: &Read<Option<u64>>,
     range: RangeInclusive<u64>,
 ) -> Verdict {
@@ -142,14 +142,19 @@ fn within(
             format!("{name}: {}", value.clamp(least, most)),
         ),
     };
-    Problem::new(
-        format!("{name} is {value}, and AWS takes {taken} for this {place}"),
-        fix,
-        "",
-    )
-    .in_the(place)
-    .about(format!("{place} {name}"))
-    .into()
+    let description = format!("{name} is {value}, and AWS takes {taken} for this {place}");
+    let problem = Problem {
+        shortfall: (value < least).then_some(Shortfall {
+            property: name,
+            value,
+            least,
+        }),
+        ..Problem::new(description, fix, "")
+    };
+    problem
+        .in_the(place)
+        .about(format!("{place} {name}"))
+        .into()
 }
 
 fn pollers(mapping: &Mapping, least: u64, most: u64) -> Verdict {

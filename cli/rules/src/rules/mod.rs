@@ -19,7 +19,7 @@ mod stream;
 mod verdict;
 
 use self::mapping::apart;
-use self::verdict::{Ruling, Verdict};
+use self::verdict::{ParameterAtMinimum, Ruling, Verdict};
 use crate::model::{Alarm, Deployment, Function, Mapping, Outbox, Queue, Source, Table, Unread};
 use crate::report::{Finding, Report, Severity, Tally};
 
@@ -138,7 +138,7 @@ pub fn check(deployment: &Deployment) -> Report {
 /// Finishes a report. `tally` has the results for parts that were checked separately, and
 /// `deployment` has the rest.
 pub(crate) fn conclude(deployment: &Deployment, mut tally: Tally) -> Report {
-    apply(deployment, Severity::Warn, None, &mut tally);
+    apply(deployment, Severity::Warn, None, &|_, _| None, &mut tally);
     if !tally.is_empty() {
         tally.report.not_looked_at = [&NOT_LOOKED_AT[..], &deployment.not_looked_at].concat();
     }
@@ -159,6 +159,7 @@ pub(crate) fn apply(
     deployment: &Deployment,
     lightest: Severity,
     parameters: Option<&str>,
+    at_minimum: ParameterAtMinimum<'_>,
     tally: &mut Tally,
 ) {
     for (function, mapping) in mappings(deployment) {
@@ -171,7 +172,8 @@ pub(crate) fn apply(
         }
     }
     for rule in RULES.iter().filter(|rule| rule.severity >= lightest) {
-        let mut add = |subject: &str, verdict| record(tally, rule, subject, parameters, verdict);
+        let mut add =
+            |subject: &str, verdict| record(tally, rule, subject, parameters, at_minimum, verdict);
         match rule.check {
             Check::Deployment(check) => add("all", check(deployment)),
             Check::Function(check) => {
@@ -268,6 +270,7 @@ fn record(
     rule: &Rule,
     subject: &str,
     parameters: Option<&str>,
+    at_minimum: ParameterAtMinimum<'_>,
     verdict: Verdict,
 ) {
     let problems = match verdict {
@@ -278,6 +281,7 @@ fn record(
     };
     let results = tally.results_for(rule.code, subject);
     for problem in problems {
+        let problem = problem.traced_to_parameter(at_minimum);
         let finding = Finding {
             code: rule.code,
             severity: rule.severity,

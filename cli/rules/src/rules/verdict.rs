@@ -24,7 +24,19 @@ pub(super) struct Problem {
     pub(super) place: Option<&'static str>,
     pub(super) topic: String,
     pub(super) demand: u64,
+    pub(super) shortfall: Option<Shortfall>,
 }
+
+/// A property whose value is less than AWS accepts.
+pub(super) struct Shortfall {
+    pub(super) property: &'static str,
+    pub(super) value: u64,
+    pub(super) least: u64,
+}
+
+/// Takes a property and its value. Returns the name of the parameter that sets the property, if it
+/// has that value only because its `MinValue` allows it.
+pub(crate) type ParameterAtMinimum<'a> = &'a dyn Fn(&str, u64) -> Option<String>;
 
 impl Problem {
     /// Creates a problem with its fix: the lines of a template, and a command or nothing.
@@ -58,6 +70,19 @@ impl Problem {
     /// covers the others.
     pub(super) fn demanding(mut self, demand: u64) -> Self {
         self.demand = demand;
+        self
+    }
+
+    /// Moves the fix to a parameter if only its `MinValue` is too low. A fixed value in the property
+    /// would replace the parameter.
+    pub(super) fn traced_to_parameter(mut self, at_minimum: ParameterAtMinimum<'_>) -> Self {
+        if let Some(shortfall) = self.shortfall.take()
+            && let Some(parameter) = at_minimum(shortfall.property, shortfall.value)
+        {
+            self.description += &format!("; the MinValue of the parameter {parameter} is too low");
+            self.template = format!("MinValue: {}", shortfall.least);
+            self.place = Some("parameter");
+        }
         self
     }
 }

@@ -107,7 +107,13 @@ fn check_part(
             } else {
                 Severity::Fail
             };
-            rules::apply(&deployment, lightest, scene.description().as_deref(), tally);
+            rules::apply(
+                &deployment,
+                lightest,
+                scene.description().as_deref(),
+                &|property, value| scene.parameter_at_minimum(property, value),
+                tally,
+            );
         },
     );
     if let Err(why) = explored {

@@ -27,6 +27,7 @@ pub(super) fn check(document: &Document<'_>, function: Resource<'_>, tally: &mut
                 &deployment,
                 Severity::Fail,
                 scene.description().as_deref(),
+                &|_, _| None,
                 tally,
             );
             tally.notes.extend(deployment.notes);

@@ -212,6 +212,33 @@ fn each_printed_fix_ends_its_problem_and_brings_no_other() {
 }
 
 #[test]
+fn a_parameter_is_fixed_if_only_its_minimum_is_too_low() {
+    let stack = Stack::good().with(
+        "parameters/Pollers: @parameter@ | pollers/MaximumPollers: !Ref Pollers
+        parameter/Type: Number | parameter/Default: 5 | parameter/MinValue: 1 | parameter/MaxValue: 9",
+    );
+    for (change, fix) in [
+        ("", "MinValue: 2"),
+        ("parameter/Default", "MinValue: 2"),
+        ("parameter/Default: 1", "MaximumPollers: 2"),
+        (
+            "parameter/Default | pollers/MaximumPollers: 1 | event/BatchSize: !Ref Pollers",
+            "MaximumPollers: 2",
+        ),
+    ] {
+        let stack = stack.with(change);
+        let report = stack.report();
+        let found = report.problems.iter().find(|found| found.code == "LI003");
+        let found = found.expect(change);
+        assert_eq!(found.template, fix, "{change}");
+        let names_parameter = found.problem.contains("the parameter Pollers");
+        assert_eq!(names_parameter, fix.starts_with("MinValue"), "{found:?}");
+        let after = follow(stack, found, 0).report();
+        assert!(!codes(&after).contains(&"LI003"), "{change}: {after:?}");
+    }
+}
+
+#[test]
 fn no_value_is_asked_for_where_it_would_change_nothing() {
     let report = Stack::good()
         .with("parameters/Arn: { Type: String } | event/Queue: !Ref Arn")

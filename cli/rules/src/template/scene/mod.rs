@@ -22,7 +22,7 @@ pub(super) use self::resources::{
 };
 use self::unknown::Unknown;
 use super::document::{Document, Resource};
-use super::tree::{is_same_truth, items, members, walk};
+use super::tree::{is_same_truth, items, members, to_text, walk};
 use crate::model::{Read, Unread};
 
 /// The maximum number of scenes that [`explore`] tries for one reading.
@@ -250,6 +250,34 @@ impl<'a> Scene<'a> {
         let mut parts: Vec<String> = choices.iter().filter_map(describe).collect();
         parts.sort();
         (!parts.is_empty()).then(|| parts.join(", "))
+    }
+
+    /// Returns the name of the parameter that gives a property this value, if the parameter has the
+    /// value only because it is its `MinValue`.
+    pub(super) fn parameter_at_minimum(&self, property: &str, value: u64) -> Option<String> {
+        let value = value.to_string();
+        let root = self.document.root;
+        let is_at_minimum = |choice: &&Choice| {
+            let name = choice.name.as_str();
+            let declared = &root["Parameters"][name];
+            let parameter = self.document.parameters.get(name);
+            let chosen = parameter.and_then(|parameter| parameter.values.get(choice.taken));
+            chosen.is_some_and(|chosen| chosen.as_ref() == Some(&value))
+                && to_text(&declared["MinValue"]) == value
+                && to_text(&declared["Default"]) != value
+                && declared["AllowedValues"].is_null()
+                && !self.document.settings.parameters.contains_key(name)
+        };
+        let sets_property = |choice: &&Choice| {
+            let mut found = false;
+            walk(root, &mut |key, member| {
+                found |= key == property && refers_to(member, &choice.name)
+            });
+            found
+        };
+        let choices = self.choices.borrow();
+        let choice = choices.iter().filter(is_at_minimum).find(sets_property)?;
+        Some(choice.name.clone())
     }
 
     /// Returns whether every parameter has its default, except those that select a variant of the
