@@ -515,7 +515,7 @@ pub(crate) struct Reconcile {
     /// Shows the plan, and changes nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Changes the records without asking
+    /// Changes the records without asking, and reads a queue even if it has a redrive policy
     #[arg(long)]
     pub(crate) yes: bool,
     /// Prints JSON

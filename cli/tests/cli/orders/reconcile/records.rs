@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::outage::{Answer, HOUR, Outage, command, csv, reconcile_at, records};
 use crate::orders::DECLINED;
+use crate::queues::POLICY;
 use crate::support;
 
 #[tokio::test]
@@ -25,6 +26,25 @@ async fn no_result_is_stored_unless_the_dead_letter_has_the_amount_as_an_integer
     let told = desk.run(&format!("{without_queue} --yes"));
     told.expect(1, &["without --queue", "changed 1 of 1 records"]);
     assert_eq!(outage.scene.shown_step("orders#o-1")["result"], json!(null));
+}
+
+#[tokio::test]
+async fn a_queue_with_a_redrive_policy_is_read_only_after_a_confirmation() {
+    let outage = Outage::between_two_orders(1).await;
+    let desk = outage.desk();
+    let attributes = json!({ "Attributes": {
+        "ApproximateNumberOfMessages": "1",
+        "RedrivePolicy": POLICY,
+    }});
+    let answer = (200, attributes.to_string());
+    let mut queues = desk.queues.lock().unwrap();
+    queues.faults.insert("GetQueueAttributes", answer);
+    drop(queues);
+
+    let run = |options| reconcile_at(&desk, &csv(&outage.rows), 3, options);
+    run("--dry-run").expect(2, &["no message was read", "--yes"]);
+    assert_eq!(desk.sqs.count("ReceiveMessage"), 0);
+    run("--dry-run --yes").expect(0, &["plan        1 store\n"]);
 }
 
 #[tokio::test]
