@@ -226,7 +226,7 @@ pub(crate) struct QueueOptions {
     #[arg(hide_short_help = true, verbatim_doc_comment)]
     pub(crate) hide: i32,
     /// Reads a queue that has a redrive policy without asking
-    #[arg(long)]
+    #[arg(long, hide_short_help = true)]
     pub(crate) yes: bool,
 }
 
@@ -515,7 +515,9 @@ pub(crate) struct Reconcile {
     /// Shows the plan, and changes nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Changes the records without asking, and reads a queue even if it has a redrive policy
+    /// Changes the records without asking
+    ///
+    /// It also reads a queue that has a redrive policy without asking.
     #[arg(long)]
     pub(crate) yes: bool,
     /// Prints JSON
