@@ -111,6 +111,11 @@ impl Export {
                     "repeats the headers, as where two downloads are joined. Delete that row",
                 ));
             }
+            if has_exponent(cell(amount)) || has_exponent(cell(refunded)) {
+                return Err(bad_line(
+                    "has an amount with an exponent. Export the file again, and do not save it with a spreadsheet",
+                ));
+            }
             let is_status =
                 |paid: &String| cell(status).eq_ignore_ascii_case(paid.trim().as_bytes());
             let charge_id = cell(id).to_vec();
@@ -232,6 +237,12 @@ fn digits(cell: &[u8]) -> Option<u64> {
     String::from_iter(digits.map(|&digit| char::from(digit)))
         .parse()
         .ok()
+}
+
+/// Returns whether a cell is written like `9.00E+00`, whose digits are not the amount.
+fn has_exponent(cell: &[u8]) -> bool {
+    cell.windows(3)
+        .any(|bytes| matches!(bytes, [b'0'..=b'9', b'E' | b'e', b'0'..=b'9' | b'+' | b'-']))
 }
 
 fn is_negative(cell: &[u8]) -> bool {

@@ -80,6 +80,19 @@ async fn blank_lines_are_ignored_but_a_shifted_row_is_refused() {
 }
 
 #[tokio::test]
+async fn an_amount_with_an_exponent_is_refused() {
+    let outage = Outage::between_two_orders(2).await;
+    let file = csv(&outage.rows);
+    for (plain, exponent) in [("\"9.00\"", "9.00E+00"), (",0.00,", ",0e-2,")] {
+        let file = file.replace(plain, exponent);
+        let command = |yes: &str| outage.reconcile_file(&file, 3, yes);
+        outage.expect_no_change(command, 2, "an exponent").await;
+    }
+    let told = outage.reconcile_file(&file.replace("9.00", "9.00EUR"), 3, "--dry-run");
+    told.expect(0, &[PLAN]);
+}
+
+#[tokio::test]
 async fn a_line_with_a_total_does_not_make_up_for_a_missing_charge() {
     let mut outage = Outage::between_two_orders(2).await;
     outage.rows.remove(1);
