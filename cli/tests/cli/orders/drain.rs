@@ -21,7 +21,7 @@ impl Scene {
         let producer = checkout.sqs(async |message: Message<Value>| {
             Ok(Transaction::new().send("orders", message.body))
         });
-        scene.sandbox.crash_after(Request::Queue);
+        scene.sandbox.crash_after(Request::Outbox);
         let cart = sqs::text(body("o-2"));
         let delivered = scene.sandbox.deliver(&producer, [&cart]).await;
         assert!(delivered.has_crashed());
