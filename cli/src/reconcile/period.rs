@@ -126,7 +126,7 @@ fn why_no_witness(entries: &[Entry<'_>], template: &Template) -> &'static str {
     } else if !rows().any(|row| row.is_paid) {
         "no row of a completed order has the status of --paid. Pass the status that the export gives a successful charge"
     } else if completed().all(|entry| entry.rows_with_result(template).next().is_none()) {
-        "no completed order has the result that --result gives for its row. Compare --result with a result in `show`, and check that the export is that of this stack's account, and that no spreadsheet has changed its ids or amounts"
+        "no completed order has the result that --result gives for its row. If a spreadsheet has saved the file, export it again, because an amount of 9.00 may have become 9. Otherwise compare --result with a result in `show`, and check that the export is that of this stack's account"
     } else {
         "no completed order with a paid row shows when its step began, because an earlier version has written the records"
     }
