@@ -70,7 +70,7 @@ async fn after_the_drain_a_new_key_charges_no_order_twice() {
     assert_eq!(scene.deliver(&copy).await.outcome, Outcome::Duplicate);
     let (_, moved) = scene.on_dead_letters("redrive", &["o-1"]);
     assert_eq!(scene.deliver(&moved[0]).await.outcome, Outcome::Failed);
-    assert_eq!(scene.unfinished().len(), 1);
+    assert_eq!(scene.unfinished()[0]["record_id"], "orders#o-1");
     scene.run(&resolve(PAID)).expect(0, &["stored"]);
     let (_, moved) = scene.on_dead_letters("redrive", &["o-1"]);
     assert_eq!(scene.deliver(&moved[0]).await.outcome, Outcome::Completed);
