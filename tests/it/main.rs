@@ -1,5 +1,7 @@
 //! The library against a real store, through the real SDK.
 //!
+//! Each folder is a subject, listed below under its part of the manual (docs/SUMMARY.md). Its `mod.rs` says what it holds.
+//!
 //! A test with a comment such as `Reported in: ts#5675` tries an input that has broken utilities of this kind, and the
 //! comment names the public reports. There, py, ts, java and net are the repositories of Powertools for AWS Lambda in
 //! that language.
@@ -18,108 +20,40 @@
 
 mod support;
 
-mod alternatives;
-mod at_commit;
-mod attributes;
-mod bad_input;
+// How it works
+mod protocol;
+
+// Guide
 mod batches;
-mod by_version;
-mod claim;
-mod claim_groups;
-mod commit;
-mod committed_alternative;
-mod concurrency;
-mod connections;
+mod conditions;
 mod contention;
-mod debug_log;
-mod decimals;
-mod default_fingerprint;
-mod defaults;
-mod done_before;
-mod envelopes;
-mod environment;
+mod errors;
+mod handlers;
+mod keys;
+mod writes;
+
+// Calls and messages
+mod steps;
+
+// Other sources
 #[cfg(feature = "event")]
 mod events;
-mod failed_conditions;
-mod fairness;
-mod fifo;
-#[cfg(all(
-    feature = "dynamodb-streams",
-    feature = "event",
-    feature = "http",
-    feature = "kafka",
-    feature = "kinesis",
-    feature = "powertools"
-))]
-mod fingerprint_schemes;
-mod fingerprints;
-mod fluent_builders;
-mod foreign_values;
-mod group_faults;
-mod groups;
-mod guard_spelling;
 #[cfg(feature = "http")]
 mod http;
-mod keys;
-mod leases;
-mod limits;
-mod linger;
-mod log_levels;
-mod long_errors;
-mod marker_apart;
-mod memory;
-#[cfg(feature = "emf")]
-mod metrics;
-mod modes;
-mod nested_runs;
-mod ordinary;
-mod outages;
-mod panics;
-mod permanent_runs;
-mod preview;
-mod private_name;
-mod properties;
-mod public_api;
-mod races;
-#[cfg(all(feature = "dynamodb-streams", feature = "kafka", feature = "kinesis"))]
-mod redriven_steps;
-#[cfg(all(
-    feature = "dynamodb-streams",
-    feature = "event",
-    feature = "http",
-    feature = "kafka",
-    feature = "kinesis",
-    feature = "sqs-visibility"
-))]
-mod refusals;
-mod refused_writes;
-mod release;
-mod reported_errors;
-mod responses;
-mod results;
-mod retention;
-mod retries;
-mod snapshots;
-mod step_faults;
-mod steps;
-mod store;
-mod store_health;
 #[cfg(all(feature = "dynamodb-streams", feature = "kafka", feature = "kinesis"))]
 mod streams;
-mod strict_steps;
-mod switch;
-mod takeover;
-mod time;
-mod tower_layers;
-mod triggers;
-mod unchosen_key;
-mod unprotected;
-#[cfg(all(feature = "http", feature = "sqs-visibility"))]
-mod unread_record;
-mod update_mistakes;
-mod updates;
-#[cfg(feature = "sqs-visibility")]
-mod visibility;
-mod warm_up;
 #[cfg(feature = "worker")]
 mod worker;
+
+// Operate
+mod logs;
+mod store;
+
+// Cost
+mod cost;
+
+// Reference
+mod options;
+
+// Generated inputs, for all subjects
+mod properties;

@@ -51,12 +51,12 @@ def run(endpoint: str, gaps: list[dict], tests: list[str]) -> int:
         return 1
     os.environ[VARIABLE] = endpoint
     passed, failed, shown, is_good = 0, 0, 0, True
-    # Chosen tests run in the first mode. The tests in `modes` ignore the gaps.
+    # Chosen tests run in the first mode. The tests in `protocol::modes` ignore the gaps.
     for mode in MODES[:1] if tests else MODES:
         print(f"mode {mode}", flush=True)
         os.environ["CLAIM"] = mode
         of_mode = {gap["test"]: gap["reason"] for gap in gaps if mode in gap["modes"]}
-        skipped = [option for test in ("modes::", *of_mode) for option in ("--skip", test)]
+        skipped = [option for test in ("protocol::modes::", *of_mode) for option in ("--skip", test)]
         counts = run_tests([test_program(), "--include-ignored", *skipped, *tests])
         passed, failed, is_good = passed + counts[0], failed + counts[1], is_good and counts[2]
         if tests or not of_mode:
@@ -82,7 +82,8 @@ def run(endpoint: str, gaps: list[dict], tests: list[str]) -> int:
 def reads_the_variable() -> bool:
     """Returns whether the tests take their store from the variable. If so, they fail on a value that is no URL."""
     environment = os.environ | {VARIABLE: "nowhere"}
-    told = subprocess.run([test_program(), "release::"], capture_output=True, text=True, env=environment, check=False)
+    command = [test_program(), "protocol::release::"]
+    told = subprocess.run(command, capture_output=True, text=True, env=environment, check=False)
     return told.returncode != 0 and f'{VARIABLE} is "nowhere"' in told.stdout + told.stderr
 
 

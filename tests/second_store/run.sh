@@ -4,13 +4,13 @@
 #   tests/second_store/run.sh                     on ministack, an emulator from PyPI, started here
 #   LAMBDA_IDEMPOTENCY_TEST_ENDPOINT=http://… tests/second_store/run.sh      on that endpoint
 #
-# Arguments are parts of the tests' names: `tests/second_store/run.sh races:: store::` runs those.
+# Arguments are parts of the tests' names: `tests/second_store/run.sh races:: store::dynamodb::` runs those.
 # Needs Rust and Python 3.10 or later; the emulator goes into target/tools.
 #
 # It has not been run on AWS. That needs credentials, and costs some thousand on-demand writes.
 #
 #   export AWS_REGION=eu-west-1 LAMBDA_IDEMPOTENCY_TEST_ENDPOINT=https://dynamodb.eu-west-1.amazonaws.com
-#   tests/second_store/run.sh races:: store:: claim:: commit:: release:: takeover:: marker_apart::
+#   tests/second_store/run.sh races:: store::dynamodb:: claim:: commit:: release:: takeover:: marker_apart::
 #
 # The role needs `ListTables` on `*`. On `table/lambda-idempotency-test-*` it needs `CreateTable`, `DescribeTable`,
 # `DeleteTable`, `Scan`, `ConditionCheckItem` and `DynamoDbStore::REQUIRED_IAM_ACTIONS`. Tests delete their tables;

@@ -15,7 +15,7 @@ def run(bank):
     bank.wait_until_booked(*payments)
     bank.wait_until_empty()
 
-    schema = json.loads((ROOT / "tests/it/emf.schema.json").read_text())
+    schema = json.loads((ROOT / "tests/it/logs/emf.schema.json").read_text())
     found = lines(bank)[before:]
     for line in found:
         jsonschema.validate(line, schema)

@@ -10,7 +10,7 @@ use lambda_idempotency::{
 use serde_json::json;
 
 use super::numbers;
-use crate::groups::actions;
+use crate::cost::groups::commits::actions;
 use crate::support::{COMMIT, Fault, Lab, number};
 
 async fn lab() -> Lab {

@@ -11,7 +11,7 @@ use serde_json::json;
 use tracing::Level;
 
 use super::{Teams, handler, lab, lab_with, numbers, requests};
-use crate::step_faults::Calls;
+use crate::steps::faults::Calls;
 use crate::support::{COMMIT, Fault, Lab, Logs, ManualClock, drive, number, text};
 
 #[tokio::test]

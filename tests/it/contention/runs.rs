@@ -11,7 +11,7 @@ use tokio::sync::Barrier;
 use tracing::Level;
 
 use super::{Teams, lab, lab_with, numbers, requests};
-use crate::step_faults::record_late;
+use crate::steps::faults::record_late;
 use crate::support::{CALL, KEY, Lab, Logs, ManualClock, Reported, drive};
 
 /// What a handler needs to reserve a place in the team for its message's number.

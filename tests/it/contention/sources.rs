@@ -5,7 +5,7 @@ use lambda_idempotency::{Event, HandlerError, Message, Reason, Transaction, Upda
 use serde_json::{Value, json};
 
 use super::{Teams, handler, lab};
-use crate::step_faults::Calls;
+use crate::steps::faults::Calls;
 use crate::streams::{event, record};
 use crate::support::{COMMIT, Lab};
 

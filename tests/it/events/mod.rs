@@ -8,7 +8,6 @@ mod pipes;
 mod reports;
 mod senders;
 mod sources;
-mod steps;
 mod table_changes;
 
 use std::time::Duration;

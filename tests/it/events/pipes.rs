@@ -571,7 +571,7 @@ async fn a_message_id_without_any_sign_of_its_source_is_warned_of_once() {
 
 #[tokio::test]
 async fn only_a_pipe_from_a_stream_skips_a_tie_or_a_partly_outdated_record() {
-    use crate::failed_conditions::passing::{assert_gone_on, storing, story};
+    use crate::conditions::failed::passing::{assert_gone_on, storing, story};
 
     for (record, end, undone) in [
         (streamed as fn(&str, u64) -> Value, "skipped", &[][..]),

@@ -8,7 +8,7 @@ use lambda_idempotency::{
 use serde_json::{Value, json};
 
 use super::{bank, file, invoke, notification, payment};
-use crate::step_faults::Calls;
+use crate::steps::faults::Calls;
 use crate::support::{Lab, Logs, Payment, Record, Reported, batch, text};
 
 type Object = BTreeMap<String, Value>;

@@ -139,7 +139,7 @@ async fn a_repeated_key_is_refused_where_the_event_shows_it() {
 }
 
 /// Returns the same request from two sessions of one role: to a function URL, and to a REST API.
-pub(super) fn two_sessions() -> [[String; 2]; 2] {
+pub fn two_sessions() -> [[String; 2]; 2] {
     let [(_, rest), _, (_, url), _] = EVENTS;
     let mut rest: Value = serde_json::from_str(rest).unwrap();
     rest["requestContext"]["authorizer"] = json!({});

@@ -5,7 +5,7 @@ use lambda_idempotency::http::{HttpRequest, Scope};
 use lambda_idempotency::{HandlerError, Reason};
 
 use super::{bank, is_replayed, request};
-use crate::step_faults::Calls;
+use crate::steps::faults::Calls;
 use crate::support::{Lab, Logs, pay};
 
 fn preflight() -> Request<&'static str> {

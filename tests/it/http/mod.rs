@@ -3,18 +3,16 @@
 mod answers;
 mod bad_input;
 mod deployments;
-mod gateways;
+pub mod gateways;
 mod guards;
 mod held_claims;
 mod keys;
 mod methods;
 mod nested_runs;
 mod owners;
-mod refusals;
 mod replies;
 mod routers;
 mod servers;
-mod steps;
 mod uploads;
 mod webhooks;
 
@@ -60,11 +58,11 @@ fn bank(lab: &Lab, idempotency: &Idempotency) -> HttpService<Payment> {
 }
 
 /// Creates the request of client `c-1` to pay 10 from the account `a`, under this key.
-fn request(key: &str) -> Request<String> {
+pub fn request(key: &str) -> Request<String> {
     request_for(key, "c-1", 10)
 }
 
-fn request_for(key: &str, client: &str, amount: u64) -> Request<String> {
+pub fn request_for(key: &str, client: &str, amount: u64) -> Request<String> {
     let payment = json!({ "id": format!("{client}-{key}"), "account": "a", "amount": amount });
     Request::post("/payments")
         .header("idempotency-key", key)
@@ -73,14 +71,14 @@ fn request_for(key: &str, client: &str, amount: u64) -> Request<String> {
         .unwrap()
 }
 
-fn with_query(query: &str) -> Request<String> {
+pub fn with_query(query: &str) -> Request<String> {
     let mut request = request("k");
     *request.uri_mut() = format!("/payments?{query}").parse().unwrap();
     request
 }
 
 /// Returns the status and the `code` of a problem.
-fn problem(response: &Response<Bytes>) -> (u16, String) {
+pub fn problem(response: &Response<Bytes>) -> (u16, String) {
     let content_type = &response.headers()["content-type"];
     assert_eq!(content_type, "application/problem+json");
     let problem: Value = serde_json::from_slice(response.body()).unwrap();

@@ -10,7 +10,7 @@ use lambda_idempotency::{
 };
 
 use super::{problem, request_for};
-use crate::step_faults::Calls;
+use crate::steps::faults::Calls;
 use crate::support::{CALL, COMMIT, KEY, Lab, Payment, hours, pay};
 
 /// What the closure of the `run` does before it pays.

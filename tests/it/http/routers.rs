@@ -14,7 +14,7 @@ use tower_service::Service as _;
 
 use super::gateways::EVENTS;
 use super::{Bank, bank, is_replayed, problem, request};
-use crate::step_faults::Calls;
+use crate::steps::faults::Calls;
 use crate::support::{Lab, Logs, Payment};
 
 fn payments(service: HttpService<Payment>) -> Router {

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tracing::Level;
 
 use super::{Bank, bank, is_replayed, problem};
-use crate::step_faults;
+use crate::steps::faults;
 use crate::support::{Hold, Lab, Logs, Payment, number, pay, text};
 
 fn event(amount: u64, attempt: u64) -> Request<String> {
@@ -243,7 +243,7 @@ async fn after_an_upgrade_without_a_choice_a_used_key_gets_500_too() {
 async fn a_counted_retry_finishes_the_steps_only_if_they_began_with_fingerprint_at() {
     // `compare_requests(true)` writes the same records as `b1f7dd5f` did without a choice.
     for (before, status_of_counted_retry) in [(BY_AMOUNT, 204), (BY_REQUEST, 422)] {
-        let lab = step_faults::lab().await;
+        let lab = faults::lab().await;
         let idempotency = lab.builder().strict_steps().build().unwrap();
         let charges = Arc::new(AtomicU32::new(0));
         let service = |fails: bool| {
@@ -343,7 +343,7 @@ async fn a_webhook_gets_422_with_a_header_or_a_chosen_comparison() {
 #[tokio::test]
 async fn a_webhook_gets_503_from_a_claim_and_runs_after_that_attempt_has_crashed() {
     for has_steps in [false, true] {
-        let (lab, hold) = (step_faults::lab().await, Hold::default());
+        let (lab, hold) = (faults::lab().await, Hold::default());
         let idempotency = match has_steps {
             true => lab.builder().strict_steps().build().unwrap(),
             false => lab.idempotency(),
@@ -383,7 +383,7 @@ async fn a_record_that_was_stored_without_a_comparison_stays_a_duplicate() {
     assert!(is_replayed(&service.process(event(10, 2)).await));
 
     // With steps, such a record has the same hash behind the prefix `steps:`.
-    let lab = step_faults::lab().await;
+    let lab = faults::lab().await;
     let service = || KEY_AT(bank(&lab, &lab.builder().strict_steps().build().unwrap()));
     assert_eq!(service().process(event(10, 1)).await.status(), 201);
     let mut record = lab.items(&lab.tables.records).await.remove(0);

@@ -2,7 +2,7 @@
 
 use lambda_idempotency::{HandlerError, IdempotencyBuilder, Key, Message, SqsService};
 
-use crate::step_faults::Calls;
+use crate::steps::faults::Calls;
 use crate::support::{Bank, Lab, Payment, Record, batch, one_payment, pay, text};
 
 fn key() -> Key {

@@ -1,14 +1,15 @@
-//! Key sources, each from the event to the record.
+//! Key sources, each from the event to the record, and the fingerprints that compare payloads under one key.
 
 #[cfg(feature = "powertools")]
 mod consumers;
+pub mod fingerprints;
 mod identity;
 #[cfg(feature = "jmespath")]
 mod jmespath;
 mod missing;
-mod payloads;
 #[cfg(feature = "powertools")]
 mod powertools;
+mod unprotected;
 
 use std::fmt;
 use std::str::FromStr;

@@ -9,7 +9,7 @@ use proptest::sample::select;
 use serde_json::{Value, json};
 
 use super::check;
-use crate::failed_conditions::{Action, Target};
+use crate::conditions::failed::{Action, Target};
 use crate::support::Lab;
 
 const OLDER: &str = "version < :v";

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use tracing::Level;
 
 use super::{SHARD, event, idempotency, record, sequence};
-use crate::failed_conditions::passing::{assert_gone_on, store, storing, story};
-use crate::step_faults::Calls;
+use crate::conditions::failed::passing::{assert_gone_on, store, storing, story};
+use crate::steps::faults::Calls;
 use crate::support::{Lab, Logs};
 
 const COMPLETED: (Outcome, Option<Reason>) = (Outcome::Completed, None);

@@ -3,7 +3,6 @@
 mod aggregates;
 mod ahead;
 mod bad_input;
-mod calls_in_doubt;
 mod dynamodb;
 mod guards;
 mod items;
@@ -16,7 +15,6 @@ mod payloads;
 mod redrives;
 mod reports;
 mod skipped;
-mod steps;
 mod time;
 
 use std::time::Duration;
@@ -33,11 +31,11 @@ use serde_json::{Value, json};
 use crate::support::{Lab, context, number};
 
 const STREAM: &str = "arn:aws:kinesis:eu-central-1:123456789012:stream/entries";
-const SHARD: &str = "shardId-000000000000";
+pub const SHARD: &str = "shardId-000000000000";
 
 /// An effect that can be counted: one more in the item with this id.
 #[derive(Clone, Debug, Deserialize)]
-struct Entry {
+pub struct Entry {
     id: String,
     /// The error that the handler returns.
     #[serde(default)]
@@ -51,13 +49,13 @@ enum Failure {
     Always,
 }
 
-fn count(table: &str, id: &str) -> Transaction {
+pub fn count(table: &str, id: &str) -> Transaction {
     let item = Update::of(table).key("id", id);
     Transaction::new().write(item.add("entries :one").value(":one", 1))
 }
 
 /// Returns the handler that counts entries.
-fn counting<S: Source>(lab: &Lab) -> impl Handler<Entry, S> {
+pub fn counting<S: Source>(lab: &Lab) -> impl Handler<Entry, S> {
     let table = lab.tables.accounts.clone();
     move |message: Message<Entry, S>| {
         let table = table.clone();
@@ -80,7 +78,7 @@ fn kinesis(lab: &Lab) -> StreamService<Entry, KinesisRecord> {
 }
 
 /// Returns the sequence number of the record with this number.
-fn sequence(number: usize) -> String {
+pub fn sequence(number: usize) -> String {
     format!("49590338271490256608559692538361571095921575989136{number:06}")
 }
 
@@ -101,12 +99,12 @@ pub fn record(number: usize, key: &str, body: &Value) -> Value {
 }
 
 /// Returns records with a key and an entry each.
-fn entries(numbers: std::ops::Range<usize>) -> Vec<Value> {
+pub fn entries(numbers: std::ops::Range<usize>) -> Vec<Value> {
     let entry = |number| record(number, &format!("k-{number}"), &json!({ "id": id(number) }));
     numbers.map(entry).collect()
 }
 
-fn id(number: usize) -> String {
+pub fn id(number: usize) -> String {
     format!("e-{number}")
 }
 
@@ -147,7 +145,7 @@ impl Lab {
     }
 
     /// Checks that each of these entries was counted once, and no other.
-    async fn assert_counted(&self, ids: &[&str]) {
+    pub async fn assert_counted(&self, ids: &[&str]) {
         let mut counted: Vec<String> = Vec::new();
         for item in self.items(&self.tables.accounts).await {
             assert_eq!(item["entries"], number(1), "{item:?}");

@@ -12,8 +12,8 @@ use lambda_idempotency_testing::wire::Which;
 use serde_json::{Value, json};
 
 use super::{SHARD, STREAM, base64, event, example, idempotency, kafka, record, sequence};
+use crate::conditions::failed::passing::{store, storing, story};
 use crate::events::invoke;
-use crate::failed_conditions::passing::{store, storing, story};
 use crate::support::{CONSUMER, Fault, Item, Lab, Logs, number};
 
 const COMPLETED: (Outcome, Option<Reason>) = (Outcome::Completed, None);

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{Fault, Lab};
 
-/// The name of the mode of tests that do not choose one. See `modes`.
+/// The name of the mode of tests that do not choose one. See `protocol::modes`.
 pub const VARIABLE: &str = "CLAIM";
 
 /// The operation that commits business writes.

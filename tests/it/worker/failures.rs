@@ -17,7 +17,7 @@ use super::{
     DEAD, FIFO, QUEUE, SECOND, append, appended, drain, let_others_run, numbers, requests, service,
     start,
 };
-use crate::connections::Seen;
+use crate::store::connections::Seen;
 use crate::support::Logs;
 
 /// Returns a client of the sandbox's SQS for us-east-1, with timeouts of 2 seconds.
@@ -293,7 +293,7 @@ async fn a_failed_message_without_an_id_is_logged_and_the_worker_goes_on() -> Re
 #[tokio::test]
 async fn a_fifo_group_does_not_wait_for_a_tie_or_a_partly_outdated_message() -> Result<(), TestError>
 {
-    use crate::failed_conditions::passing::{storing, story};
+    use crate::conditions::failed::passing::{storing, story};
 
     let lab = start().await;
     let group = story().map(|body| lambda_idempotency_testing::sqs::json(&body).fifo("a"));

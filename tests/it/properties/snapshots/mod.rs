@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::check;
-use crate::snapshots::Subject;
 use crate::support::Item;
+use crate::writes::snapshots::Subject;
 
 /// Numbers in the form in which DynamoDB returns them, with up to 38 digits.
 const NUMBER: &str = "0|[1-9][0-9]?|-?[1-9][0-9]{0,18}(\\.[0-9]{0,17}[1-9])?";

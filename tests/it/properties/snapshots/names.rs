@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{any_value, check, sorted};
-use crate::snapshots::Subject;
 use crate::support::{Item, number, text};
+use crate::writes::snapshots::Subject;
 
 const NAMES: [&str; 5] = ["level", "note", "owner", "state", "tags"];
 const STATES: [&str; 3] = ["Open", "Held", "Shipped"];

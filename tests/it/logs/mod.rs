@@ -1,0 +1,7 @@
+//! Log lines and metrics.
+
+mod debug;
+mod levels;
+mod long_errors;
+#[cfg(feature = "emf")]
+mod metrics;
