@@ -1,5 +1,6 @@
 //! Steps whose attempt, call or result goes wrong.
 
+mod after_the_handler;
 mod attempts;
 mod fallbacks;
 mod impatience;

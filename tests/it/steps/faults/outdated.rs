@@ -10,7 +10,7 @@ use super::{Calls, lab, run};
 use crate::support::{CALL, COMMIT, Fault, Lab, Logs, number, text};
 
 /// Returns a transaction whose version guard fails.
-async fn outdated(lab: &Lab) -> Transaction<u32> {
+pub(super) async fn outdated(lab: &Lab) -> Transaction<u32> {
     let table = &lab.tables.accounts;
     let newer = lab.direct.put_item().table_name(table);
     let newer = newer.item("id", text("a")).item("version", number(2));
