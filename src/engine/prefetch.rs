@@ -29,7 +29,7 @@ pub(crate) struct Prefetched {
     pub(crate) seen: HashMap<Arc<str>, Option<Record>>,
     pub(crate) requests: u32,
     /// The store's error if it rejects batch reads, for example because a permission is missing.
-    pub(crate) refused: Option<StoreError>,
+    pub(crate) rejection: Option<StoreError>,
 }
 
 impl Engine {
@@ -44,7 +44,7 @@ impl Engine {
         deadlines: Deadlines,
         is_needed: impl Fn(&String) -> bool,
     ) -> Prefetched {
-        // DynamoDB refuses a read that names a record twice.
+        // DynamoDB rejects a read that names a record twice.
         let mut known = HashSet::new();
         let ids: Vec<Arc<str>> = ids
             .into_iter()
@@ -73,7 +73,7 @@ impl Engine {
             }
             prefetched.seen.extend(read.seen);
             prefetched.requests += read.requests;
-            prefetched.refused = prefetched.refused.or(read.refused);
+            prefetched.rejection = prefetched.rejection.or(read.rejection);
         }
         prefetched
     }
@@ -114,7 +114,7 @@ impl Engine {
             RequestOutcome::Answered(Ok(Ok(views))) if views.len() == ids.len() => views,
             RequestOutcome::Answered(Ok(Err(error))) => {
                 // After another failure, each message asks for itself.
-                prefetched.refused =
+                prefetched.rejection =
                     Some(error).filter(|error| error.failure() == Failure::Rejected);
                 return prefetched;
             }

@@ -3,7 +3,7 @@
 
 use super::{Cause, Error};
 
-/// What has refused an attempt, if that is a fact in a table and not a fault of the attempt.
+/// What has stopped an attempt, if that is a fact in a table and not a fault of the attempt.
 #[derive(Clone, Copy)]
 pub(crate) struct Obstacle {
     pub(crate) kind: ObstacleKind,

@@ -109,7 +109,7 @@ impl Idempotency {
         if !self.shared.keeps_records() {
             return Ok(());
         }
-        // No message has this id, because empty keys are refused.
+        // No message has this id, because empty keys are rejected.
         let unused_id = Namespace::Messages.record_id(&self.shared.consumer, "");
         self.shared.engine.reach(&unused_id).await
     }

@@ -230,7 +230,7 @@ impl Shared {
     /// Fails if a `run` inside a reprocessed handler has no record, although it may have had one
     /// (P5). The record is read before the claim, because a claim would look the same to the next
     /// attempt as a record from before the parking.
-    pub(super) async fn refuse_if_forgotten(
+    pub(super) async fn block_if_forgotten(
         &self,
         run: &OpenRun<'_>,
         retention: Retention,

@@ -1,4 +1,4 @@
-//! Refuses a message whose key a stream has parked. Parking sets a failed stream record aside and completes
+//! Fails a message whose key a stream has parked. Parking sets a failed stream record aside and completes
 //! its key, although the work is not done.
 
 use super::parked::ParkedMark;

@@ -192,7 +192,7 @@ impl Shared {
     /// Fails if steps are on, for a service that reads a queue and has no chosen key. A redrive by SQS
     /// gives each message a new id, so its steps would call again with new downstream keys.
     #[cfg(feature = "sqs")]
-    pub(crate) fn refuse_steps_without_key(
+    pub(crate) fn reject_steps_without_key(
         &self,
         advice: &crate::message::steps::KeyAdvice,
     ) -> Result<(), Error> {

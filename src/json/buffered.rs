@@ -98,7 +98,7 @@ fn is_quoted(value: &Start<'_>, complaint: &str) -> bool {
 
 /// Returns whether `T` has a field of this name that leads to the faulty value. That is the case if
 /// the complaint about that value goes away when the member gets another name. A map either fails
-/// as before, or refuses the new name as a key.
+/// as before, or rejects the new name as a key.
 fn is_field<T: DeserializeOwned>(text: &str, name: &str) -> bool {
     let Some(place) = text.substr_range(name) else {
         return false;

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn endless_nesting_is_refused_not_followed() {
+    fn endless_nesting_is_rejected_not_followed() {
         let nested = |levels: usize| "[".repeat(levels) + &"]".repeat(levels);
         assert!(canonical(&nested(100_000)).is_err());
         assert!(canonical(&nested(129)).is_ok());

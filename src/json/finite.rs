@@ -1,4 +1,4 @@
-//! Serialization that refuses NaN and infinity, which `serde_json` writes as `null` without an
+//! Serialization that rejects NaN and infinity, which `serde_json` writes as `null` without an
 //! error.
 
 use serde::ser::{self, Error as _, Serialize, Serializer};

@@ -1,6 +1,6 @@
 //! Passes the text of a JSON value through serde, in the way of `serde_json`'s `RawValue`.
 //!
-//! A `RawValue` itself would not do. It checks its text a second time, and then refuses an object
+//! A `RawValue` itself would not do. It checks its text a second time, and then rejects an object
 //! that begins with the name [`RAW_VALUE`]. Anyone who chooses the keys of a map can write that
 //! name, and one such record would make its whole event unreadable.
 

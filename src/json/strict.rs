@@ -1,9 +1,9 @@
-//! JSON decoding that refuses to fill a struct from an array.
+//! JSON decoding that rejects to fill a struct from an array.
 //!
 //! `serde` also fills a struct from an array, field by field in order. A message of another shape
 //! would then decode without an error. For example, the pointer of the SQS extended client is an
 //! array of two, which fits any struct of a text and a value. This module wraps `serde_json`'s
-//! deserializer and everything that it hands out, and refuses an array where a type asks for a
+//! deserializer and everything that it hands out, and rejects an array where a type asks for a
 //! struct.
 //!
 //! It does not see values that `serde` buffers before it decides: the inside of
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[track_caller]
-    fn refuses<T: for<'de> Deserialize<'de> + Debug>(text: &str) {
+    fn rejects<T: for<'de> Deserialize<'de> + Debug>(text: &str) {
         // `serde_json` alone accepts it.
         serde_json::from_str::<T>(text).unwrap();
         let error = from_str::<T>(text).unwrap_err().to_string();
@@ -380,21 +380,21 @@ mod tests {
     #[test]
     fn an_array_never_fills_a_struct_wherever_it_is() {
         let array = r#"["a",{}]"#;
-        refuses::<Order>(array);
-        refuses::<Wrapped>(array);
-        refuses::<Box<Order>>(array);
-        refuses::<Option<Order>>(array);
-        refuses::<Vec<Order>>(&format!("[{array}]"));
-        refuses::<(u8, Order)>(&format!("[1,{array}]"));
-        refuses::<[Order; 1]>(&format!("[{array}]"));
-        refuses::<Pair>(&format!("[1,{array}]"));
-        refuses::<HashMap<String, Order>>(&format!("{{\"a\":{array}}}"));
-        refuses::<Outside>(&format!("{{\"Newtype\":{array}}}"));
-        refuses::<Outside>(&format!("{{\"Tuple\":[1,{array}]}}"));
-        refuses::<Outside>(&format!("{{\"Struct\":{array}}}"));
-        refuses::<Adjacent>(&format!("[\"Order\",{array}]"));
-        refuses::<Adjacent>(&format!("{{\"kind\":\"Order\",\"value\":{array}}}"));
-        refuses::<Duration>("[1,0]");
+        rejects::<Order>(array);
+        rejects::<Wrapped>(array);
+        rejects::<Box<Order>>(array);
+        rejects::<Option<Order>>(array);
+        rejects::<Vec<Order>>(&format!("[{array}]"));
+        rejects::<(u8, Order)>(&format!("[1,{array}]"));
+        rejects::<[Order; 1]>(&format!("[{array}]"));
+        rejects::<Pair>(&format!("[1,{array}]"));
+        rejects::<HashMap<String, Order>>(&format!("{{\"a\":{array}}}"));
+        rejects::<Outside>(&format!("{{\"Newtype\":{array}}}"));
+        rejects::<Outside>(&format!("{{\"Tuple\":[1,{array}]}}"));
+        rejects::<Outside>(&format!("{{\"Struct\":{array}}}"));
+        rejects::<Adjacent>(&format!("[\"Order\",{array}]"));
+        rejects::<Adjacent>(&format!("{{\"kind\":\"Order\",\"value\":{array}}}"));
+        rejects::<Duration>("[1,0]");
     }
 
     #[test]

@@ -20,7 +20,7 @@ use self::powertools::Prefix;
 use crate::error::{Error, ErrorKind};
 use crate::json::Pointer;
 use crate::message::Delivery;
-use crate::protocol::record_id::{RecordKey, refuse_none, whole_key};
+use crate::protocol::record_id::{RecordKey, reject_none, whole_key};
 
 /// Specifies where the crate finds a message's idempotency key: the value that identifies two
 /// messages as the same.
@@ -198,7 +198,7 @@ impl Key {
             KeyKind::Powertools(prefix, selector) => prefix.key(&selector.json(delivery)?),
             _ => self
                 .text(delivery)
-                .and_then(|key| refuse_none(key, "the key"))
+                .and_then(|key| reject_none(key, "the key"))
                 .map(RecordKey::Own),
         }
     }

@@ -126,7 +126,7 @@ pub enum Failure {
     /// Nothing was written: the signature or the session had expired when the request arrived, as
     /// after a freeze of the execution environment. A request that is signed anew can succeed.
     SignatureExpired,
-    /// Nothing was written, and sending the request again can't help: the store refuses it, or it
+    /// Nothing was written, and sending the request again can't help: the store rejects it, or it
     /// can't be made.
     Rejected,
     /// An answer that says nothing of what was written.

@@ -1,6 +1,6 @@
 //! Record ids: made of a consumer's name and a key, so that no two keys share one (I1).
 //!
-//! The parts of a key are escaped and joined, and `#` is refused in a consumer's name.
+//! The parts of a key are escaped and joined, and `#` is rejected in a consumer's name.
 
 use std::fmt::Display;
 
@@ -66,23 +66,23 @@ pub(crate) fn present(
 ///
 /// If the key is missing or blank, or stands for a missing value, as `null` does.
 pub fn whole_key(text: Option<String>, place: &(impl Display + ?Sized)) -> Result<String, Error> {
-    refuse_none(present(text, place)?, place)
+    reject_none(present(text, place)?, place)
 }
 
 /// Does the same as [`whole_key`] for the key of a `run` or of Powertools. No `key_by` can make such
 /// a key, so the error does not advise that method.
 pub(crate) fn given_key(text: String, place: &str) -> Result<String, Error> {
-    refuse_none_with(present(Some(text), place)?, place, "use")
+    reject_none_with(present(Some(text), place)?, place, "use")
 }
 
 /// Rejects a key such as `null`, which stands for a missing value. This is only for whole keys,
 /// because a part of a key may be optional, or may be the name of an object in S3.
-pub(crate) fn refuse_none(key: String, place: &(impl Display + ?Sized)) -> Result<String, Error> {
-    refuse_none_with(key, place, "let `key_by` return")
+pub(crate) fn reject_none(key: String, place: &(impl Display + ?Sized)) -> Result<String, Error> {
+    reject_none_with(key, place, "let `key_by` return")
 }
 
 /// `how` begins the advice for the nil UUID, and says how the user supplies another text.
-fn refuse_none_with(
+fn reject_none_with(
     key: String,
     place: &(impl Display + ?Sized),
     how: &str,

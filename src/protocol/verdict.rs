@@ -1,4 +1,4 @@
-//! Decides what follows a refusal, for every source (docs/design.md, "What follows a refusal").
+//! Decides what follows an obstacle, for every source (docs/design.md, "What follows an obstacle").
 //!
 //! A source only declares how its sender retries. No match here has a wildcard, so a new
 //! obstacle or a new kind of sender forces a decision for each combination.

@@ -1,4 +1,4 @@
-//! Why a snapshot can't be made, and why it refuses a write. No text quotes a value of the item.
+//! Why a snapshot can't be made, and why it rejects a write. No text quotes a value of the item.
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -75,7 +75,7 @@ impl fmt::Debug for SnapshotError {
 
 impl StdError for SnapshotError {}
 
-/// Why a snapshot refuses a write. A `String` is the name of a top-level attribute, unless it says
+/// Why a snapshot rejects a write. A `String` is the name of a top-level attribute, unless it says
 /// otherwise.
 pub(super) enum Mistake {
     Unserializable(serde_dynamo::Error),

@@ -57,7 +57,7 @@ pub trait Store: Send + Sync + 'static {
     /// Saves the result of a finished step, unless the record already has a result for that step.
     /// Called only with [steps](crate::IdempotencyBuilder::strict_steps).
     ///
-    /// A store that does not implement it refuses, and the message fails.
+    /// A store that does not implement it rejects the request, and the message fails.
     fn record_step(&self, request: &StepRequest) -> impl Future<Output = StepAnswer> + Send {
         let _ = request;
         std::future::ready(StepAnswer::Failed(StoreError::new(

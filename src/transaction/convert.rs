@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn flattened_raw_json_is_refused_with_advice_that_works() {
+    fn flattened_raw_json_is_rejected_with_advice_that_works() {
         let error = row::<Box<RawValue>>().unwrap_err().to_string();
         assert!(error.contains("BTreeMap<String, Box<RawValue>>"), "{error}");
         let item = row::<BTreeMap<String, Box<RawValue>>>().unwrap();

@@ -66,7 +66,7 @@ fn is_within_limits(condition: &str) -> bool {
 }
 
 fn parenthesized(condition: &str) -> String {
-    // DynamoDB refuses a second pair of parentheses.
+    // DynamoDB rejects a second pair of parentheses.
     if parse_condition(condition).is_ok_and(|parsed| parsed.is_parenthesized) {
         condition.to_owned()
     } else {
@@ -75,7 +75,7 @@ fn parenthesized(condition: &str) -> String {
 }
 
 /// Returns the opposite of the condition of `failed`, and adds its placeholders to `names` and
-/// `values`, which belong to the expressions `own`. It adds no others, because DynamoDB refuses an unused
+/// `values`, which belong to the expressions `own`. It adds no others, because DynamoDB rejects an unused
 /// placeholder.
 fn negate(
     failed: Expressions<'_>,

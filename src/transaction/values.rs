@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_refused_at_dynamodb_s_own_limits() {
+    fn numbers_are_rejected_at_dynamodb_s_own_limits() {
         let nines = "9".repeat(38);
         let taken = [
             "0",
@@ -197,7 +197,7 @@ mod tests {
         }
         let digits = "1".repeat(39);
         let zeros = format!("1{}", "0".repeat(126));
-        let refused = [
+        let rejected = [
             ("", "not a number"),
             ("NaN", "not a number"),
             ("-inf", "not a number"),
@@ -216,7 +216,7 @@ mod tests {
             ("1E-131", "too small"),
             ("0.01e-129", "too small"),
         ];
-        for (number, expected) in refused {
+        for (number, expected) in rejected {
             let fault = number_fault(number).unwrap_or_default();
             assert!(fault.contains(expected), "{number}: {fault}");
         }

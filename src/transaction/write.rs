@@ -318,7 +318,7 @@ impl Write {
         names: HashMap<String, String>,
         values: Item,
     ) {
-        // DynamoDB refuses an empty map.
+        // DynamoDB rejects an empty map.
         let names = (!names.is_empty()).then_some(names);
         let values = (!values.is_empty()).then_some(values);
         if let Some(put) = &mut self.action.put {

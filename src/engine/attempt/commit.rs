@@ -176,8 +176,8 @@ impl Driver<'_> {
             CommitAnswer::Committed => CommitReply::Committed,
             CommitAnswer::RecordRefused(view) => match &request.completion {
                 Some(completion) => {
-                    let why_blocked = |record: &_| completion.classify_refusal(record);
-                    CommitReply::RecordRefused(self.observe(view, why_blocked))
+                    let classify = |record: &_| completion.classify_refusal(record);
+                    CommitReply::RecordRefused(self.observe(view, classify))
                 }
                 None => {
                     self.findings.cause.keep(errors::unexpected_record());

@@ -14,7 +14,7 @@ use crate::transaction::write::{describe_write, describe_writes};
 use crate::transaction::{TransactionError, Write};
 
 /// Returns the error for a commit that may have been applied. `error` may say that nothing was
-/// written, because DynamoDB can refuse the retry of a request that it has applied or still will.
+/// written, because DynamoDB can reject the retry of a request that it has applied or still will.
 pub(crate) fn not_known(mode: Mode, error: impl Into<Box<dyn StdError + Send + Sync>>) -> Error {
     let text = match mode {
         Mode::ClaimFirst | Mode::ClaimAtCommit => {

@@ -299,18 +299,18 @@ impl Driver<'_> {
     }
 
     /// Reduces a record that the store has returned to the facts on which the machine decides, and
-    /// keeps what the attempt's result needs. `why_blocked` tells why the record fails the condition
-    /// of the request.
+    /// keeps what the attempt's result needs. `classify` tells what the record means for the request,
+    /// which can also be that an earlier copy of the request has succeeded.
     pub(super) fn observe(
         &mut self,
         view: RecordView,
-        why_blocked: impl FnOnce(&Record) -> Refusal,
+        classify: impl FnOnce(&Record) -> Refusal,
     ) -> ObservedRecord {
         match view {
             RecordView::Record(record) => {
                 let now = Moment::at(self.now());
                 let is_past = !record.is_held_by(&self.record.token) && record.is_free(now);
-                let refusal = why_blocked(&record);
+                let refusal = classify(&record);
                 if refusal == Refusal::AlreadyApplied && !record.is_completed() {
                     // This claim was already applied when it was first sent, but the reply was
                     // lost. The attempt holds the key, and continues with the record's steps.

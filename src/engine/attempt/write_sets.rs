@@ -19,7 +19,7 @@ use crate::transaction::{Prepared, Write};
 /// How often one attempt may start its chain again (G6).
 pub(super) const MAX_RESTARTS: u8 = 10;
 
-/// The write set that is tried now, those that were refused, and the alternatives that are left.
+/// The write set that is tried now, those whose conditions have failed, and the alternatives that are left.
 #[derive(Default)]
 pub(super) struct WriteSets {
     /// The next write set to try, with its own alternatives.
@@ -158,7 +158,7 @@ impl WriteSets {
     /// Moves on to the next write set, and returns it with the number for its client token. The
     /// rest of the chain stays here.
     pub(super) fn take(&mut self, write_set: WriteSet, keys: &KeyAttributes) -> (Prepared, u32) {
-        let refused = self.current;
+        let failed_set = self.current;
         let mut prepared = match write_set {
             WriteSet::Nothing => None,
             WriteSet::First | WriteSet::Alternative | WriteSet::Same => self.next.take(),
@@ -172,12 +172,12 @@ impl WriteSets {
             WriteSet::Nothing => CommittedWrites::Nothing,
             WriteSet::Alternative if prepared.position == 0 => CommittedWrites::First,
             WriteSet::Alternative => CommittedWrites::Alternative(prepared.position),
-            WriteSet::First | WriteSet::Same => refused,
+            WriteSet::First | WriteSet::Same => failed_set,
         };
         if let Some(request) = self.request.take()
             && self.may_land
         {
-            self.earlier.push((refused, into_result_json(request)));
+            self.earlier.push((failed_set, into_result_json(request)));
         }
         self.may_land = false;
         let number = self.number;

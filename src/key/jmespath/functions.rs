@@ -133,7 +133,7 @@ const ORDERED: &str = "an ordered operand";
 
 /// Rewrites the expression so that it fails if `<`, `<=`, `>` or `>=` meets a string. Python orders
 /// strings, but here such a filter would select nothing, and different messages would share a key.
-pub(super) fn refuse_ordered_strings(ast: &mut Ast) {
+pub(super) fn reject_ordered_strings(ast: &mut Ast) {
     match ast {
         Ast::Comparison {
             comparator,
@@ -142,7 +142,7 @@ pub(super) fn refuse_ordered_strings(ast: &mut Ast) {
             ..
         } => {
             for operand in [lhs, rhs] {
-                refuse_ordered_strings(operand);
+                reject_ordered_strings(operand);
                 if !matches!(comparator, Comparator::Equal | Comparator::NotEqual) {
                     wrap_in_call(operand, ORDERED);
                 }
@@ -151,10 +151,10 @@ pub(super) fn refuse_ordered_strings(ast: &mut Ast) {
         Ast::Function { args: parts, .. }
         | Ast::MultiList {
             elements: parts, ..
-        } => parts.iter_mut().for_each(refuse_ordered_strings),
+        } => parts.iter_mut().for_each(reject_ordered_strings),
         Ast::MultiHash { elements, .. } => elements
             .iter_mut()
-            .for_each(|member| refuse_ordered_strings(&mut member.value)),
+            .for_each(|member| reject_ordered_strings(&mut member.value)),
         Ast::Projection { lhs, rhs, .. }
         | Ast::And { lhs, rhs, .. }
         | Ast::Or { lhs, rhs, .. }
@@ -164,13 +164,13 @@ pub(super) fn refuse_ordered_strings(ast: &mut Ast) {
             then: rhs,
             ..
         } => {
-            refuse_ordered_strings(lhs);
-            refuse_ordered_strings(rhs);
+            reject_ordered_strings(lhs);
+            reject_ordered_strings(rhs);
         }
         Ast::Expref { ast: node, .. }
         | Ast::Flatten { node, .. }
         | Ast::Not { node, .. }
-        | Ast::ObjectValues { node, .. } => refuse_ordered_strings(node),
+        | Ast::ObjectValues { node, .. } => reject_ordered_strings(node),
         Ast::Identity { .. }
         | Ast::Field { .. }
         | Ast::Index { .. }

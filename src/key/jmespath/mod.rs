@@ -146,7 +146,7 @@ impl Expression {
             has_all_attributes: false,
         };
         expression.check()?;
-        functions::refuse_ordered_strings(&mut expression.ast);
+        functions::reject_ordered_strings(&mut expression.ast);
         functions::require_parts(&mut expression.ast);
         let paths = narrow::narrow(&mut expression.ast);
         expression.has_all_attributes = text.contains(ATTRIBUTES)

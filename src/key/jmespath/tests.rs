@@ -164,7 +164,7 @@ fn what_can_not_be_a_key_is_not_a_missing_key() {
 }
 
 #[test]
-fn a_wrong_expression_is_refused_when_it_is_built() {
+fn a_wrong_expression_is_rejected_when_it_is_built() {
     for (expression, expected) in [
         ("powertools_json(body", "column 21"),
         ("", "column 1"),

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_selector_that_can_not_match_is_refused_when_it_is_built() {
+    fn a_selector_that_can_not_match_is_rejected_when_it_is_built() {
         let shared = || Key::powertools_python("f", Key::message_id()).unwrap();
         for selector in [Key::parts([]), shared(), Key::parts([shared()])] {
             let error = Key::powertools_python("f", selector).unwrap_err();

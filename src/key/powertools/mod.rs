@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_that_no_record_can_have_is_refused() {
+    fn a_prefix_that_no_record_can_have_is_rejected() {
         use Dialect::{Python, TypeScript};
         for (dialect, prefix, expected) in [
             (Python, "", "empty"),

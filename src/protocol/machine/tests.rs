@@ -409,7 +409,7 @@ fn handler() {
     let worked = "a transaction";
     let open = "a transaction, and a step whose result has not reached the handler";
     let strict = "a transaction, and a strict step that has failed, or that the record names and the handler has not reached";
-    let refused = "a transaction, and a step that was refused, or whose result can't be read";
+    let blocked = "a transaction, and a step that was blocked, or whose result can't be read";
     let not = "an error, a panic, out of time, a transaction over the limits or against V1 or V2";
     let commit = Next::Commit(WriteSet::First);
     let unclaimed = "anything else, at commit";
@@ -422,7 +422,7 @@ fn handler() {
         (unclaimed, Mode::ClaimAtCommit, Handled::Failed, read),
         (open, Mode::ClaimFirst, Handled::StepOpen, Next::Release),
         (strict, Mode::ClaimFirst, Handled::StepOpen, Next::Release),
-        (refused, Mode::ClaimFirst, Handled::StepOpen, Next::Release),
+        (blocked, Mode::ClaimFirst, Handled::StepOpen, Next::Release),
         (not, Mode::ClaimFirst, Handled::Failed, Next::Release),
         (not, Mode::ByVersion, Handled::Failed, CAUSE),
         (not, Mode::Unprotected, Handled::Failed, CAUSE),

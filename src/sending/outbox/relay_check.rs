@@ -1,4 +1,4 @@
-//! Refuses to commit outgoing messages into an outbox that no relay has ever swept (O7).
+//! Rejects a commit of outgoing messages into an outbox that no relay has ever swept (O7).
 //!
 //! Without a relay, everything works until a crash leaves a row in the table, and that row's
 //! messages are then never sent. So each sweep notes its time in one item, and a sender checks that
@@ -45,9 +45,9 @@ pub(super) struct SweepWatch {
 struct Known {
     /// Until when transactions may send without another check.
     good_until: Option<SystemTime>,
-    /// The number of refusals so far. If it grows while an attempt waits for its turn, that refusal
+    /// The number of rejections so far. If it grows while an attempt waits for its turn, that rejection
     /// is the attempt's answer, too.
-    refusals: u64,
+    rejections: u64,
 }
 
 impl Known {
@@ -73,7 +73,7 @@ impl RelayCheck for SweepWatch {
             };
             match *locked(&self.known) {
                 known if known.is_good(clock) => return Ok(()),
-                known if known.refusals > before.refusals => return Err(self.no_relay()),
+                known if known.rejections > before.rejections => return Err(self.no_relay()),
                 _ => {}
             }
             let answer = match budget.call(pin!(self.ask(clock.now()))).await {
@@ -117,12 +117,12 @@ impl SweepWatch {
             .ok_or_else(|| format!("the item {:?} has no valid time", SweepNote::ID))
     }
 
-    /// Refuses the transaction, or notes for how long transactions may now send without a check.
+    /// Rejects the transaction, or notes for how long transactions may now send without a check.
     fn judge(&self, answer: Result<SweepNote, String>, now: SystemTime) -> Result<(), Error> {
         let table = &self.table;
         let good_for = match answer {
             Ok(SweepNote::Missing) => {
-                locked(&self.known).refusals += 1;
+                locked(&self.known).rejections += 1;
                 return Err(self.no_relay());
             }
             Ok(SweepNote::Awaited(rest)) => rest,

@@ -27,7 +27,7 @@ pub(crate) trait Adapter: Send + Sync {
     /// What a message keeps while its handler runs, for another attempt and for `conclude`.
     type Kept: Send + Sync;
 
-    /// Returns how the record's sender retries it, which decides what follows a refusal.
+    /// Returns how the record's sender retries it, which decides what follows an obstacle.
     fn retry(&self, record: &Self::Record) -> Retry;
 
     /// Decodes a record and finds its key and fingerprint, without a request to DynamoDB.

@@ -47,7 +47,7 @@ impl<D: Adapter> Processor<D> {
             !shared.observers.is_empty() || ParkedMark::read(Some(result)).is_some()
         };
         let prefetched = shared.engine.prefetch(ids, deadlines, is_needed).await;
-        if let Some(error) = &prefetched.refused {
+        if let Some(error) = &prefetched.rejection {
             once.call_once(|| {
                 tracing::warn!(
                     "records are looked up one by one, which takes more requests, because DynamoDB \

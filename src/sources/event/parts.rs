@@ -1,4 +1,4 @@
-//! Refuses the parts of a split message if the user's key does not tell them apart.
+//! Rejects the parts of a split message if the user's key does not tell them apart.
 //!
 //! Suppose that an enrichment splits an order into its lines, and the key is the order's id. All
 //! lines have one id in their source and often one `body`, so they would pass the comparison as
@@ -18,7 +18,7 @@ use crate::sources::batch::Processor;
 impl<B: Send + 'static> Processor<EventAdapter<B>> {
     /// Fails the parts of one delivery that have the same key, unless the user has chosen what to
     /// compare. Two deliveries of one SQS message have different receipt handles, and stay copies.
-    pub(super) fn refuse_parts_with_one_key(&self, records: &mut [PendingEvent<B>]) {
+    pub(super) fn reject_parts_with_one_key(&self, records: &mut [PendingEvent<B>]) {
         let is_default = matches!(self.adapter.comparison, Comparison::Read { .. });
         if !is_default || !self.idempotency.shared().keeps_records() {
             return;

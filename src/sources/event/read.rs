@@ -87,11 +87,11 @@ pub(super) fn events(
             mark_shared_ids(&mut events);
             Ok(events.into_iter().map(Ok).collect())
         }
-        (Invoker::Pipe, None) => Err(refused(
+        (Invoker::Pipe, None) => Err(rejection(
             "not an event of EventBridge Pipes, which is always an array; make the function the target of a \
              pipe, or remove `.pipe()` from the service",
         )),
-        (Invoker::Direct, Some(_)) => Err(refused(
+        (Invoker::Direct, Some(_)) => Err(rejection(
             "the event is an array, as EventBridge Pipes and EventBridge's Custom Event Bus send it. \
              Call `.pipe()` on the service only for a pipe; for the bus, set the subscriber's \
              `MaxBatchSize` to 1, or put an SQS queue in between. Put an array of your own into an \
@@ -137,7 +137,7 @@ fn members_besides(object: Raw<'_>, known: &[&str]) -> Option<String> {
 /// that change would write another record, and so cause an endless loop.
 ///
 /// The table's stream as such is allowed, because a pipe can filter those changes out.
-pub(super) fn refuse_own_records(
+pub(super) fn reject_own_records(
     events: &[Result<Event, Error>],
     consumer: &str,
     table: Option<&str>,
@@ -182,7 +182,7 @@ pub(super) fn refuse_own_records(
 
 /// Fails if a pipe reads a stream whose first record holds a change of a DynamoDB table. Call it
 /// only if no key was chosen.
-pub(super) fn refuse_table_changes(events: &[Result<Event, Error>]) -> Result<(), Error> {
+pub(super) fn reject_table_changes(events: &[Result<Event, Error>]) -> Result<(), Error> {
     if let Some(Ok(first)) = events.first()
         && first.sender == Sender::Pipe(PipeSource::Stream)
         && data_bytes(first).is_some_and(|data| is_table_change(&data))
@@ -281,7 +281,7 @@ fn records(payload: &str) -> Result<Option<Vec<Raw<'_>>>, Error> {
     }
     let payload: Payload<'_> = json::from_str(payload).map_err(|error| {
         let fault = json::describe(&error);
-        refused(format!(
+        rejection(format!(
             "the event can't be read: {fault}; fix what sends it"
         ))
     })?;
@@ -296,7 +296,7 @@ fn records(payload: &str) -> Result<Option<Vec<Raw<'_>>>, Error> {
         return Ok(None);
     }
     match sources.find(|source| POLLED.contains(&source.as_str())) {
-        Some(source) => Err(refused(format!(
+        Some(source) => Err(rejection(format!(
             "the event is a batch from {source:?}, and this service takes events that come one at a time; \
              wrap the handler with the method for that source, such as `Idempotency::sqs`"
         ))),
@@ -304,6 +304,6 @@ fn records(payload: &str) -> Result<Option<Vec<Raw<'_>>>, Error> {
     }
 }
 
-fn refused(text: impl Into<String>) -> Error {
+fn rejection(text: impl Into<String>) -> Error {
     Error::new(ErrorKind::Event, text)
 }

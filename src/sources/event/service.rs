@@ -386,7 +386,7 @@ impl<B: Send + 'static> EventService<B> {
     pub async fn process(&self, event: EventJson, context: &Context) -> Result<EventJson, Error> {
         let events = read::events(&event, self.invoker)?;
         let shared = self.processor.idempotency.shared();
-        read::refuse_own_records(&events, &shared.consumer, shared.engine.store.table())?;
+        read::reject_own_records(&events, &shared.consumer, shared.engine.store.table())?;
         if matches!(self.processor.adapter.comparison, Comparison::Chosen(_)) {
             shared.require_records("a fingerprint")?;
         }
@@ -395,11 +395,11 @@ impl<B: Send + 'static> EventService<B> {
             shared.check_retention_to_compare(&self.processor.adapter.comparison)?;
         }
         if shared.needs_keys() && !self.processor.adapter.is_key_set {
-            read::refuse_table_changes(&events)?;
+            read::reject_table_changes(&events)?;
         }
         let lacks_chosen_key = |event| self.processor.adapter.lacks_chosen_key(event);
         if events.iter().flatten().any(lacks_chosen_key) {
-            shared.refuse_steps_without_key(&KEY_ADVICE)?;
+            shared.reject_steps_without_key(&KEY_ADVICE)?;
         }
         let deadlines = self.processor.deadlines(context, events.len());
         self.warn_about_long_claims(deadlines.deadline, &events);
@@ -418,7 +418,7 @@ impl<B: Send + 'static> EventService<B> {
         self.processor
             .prefetch_events(&mut events, deadlines, &self.read_warning)
             .await;
-        self.processor.refuse_parts_with_one_key(&mut events);
+        self.processor.reject_parts_with_one_key(&mut events);
         run_lanes(
             events,
             PendingEvent::lane,

@@ -44,12 +44,12 @@ pub(super) struct ReadyRequest<T> {
 }
 
 /// Why a request is rejected before its key is claimed, and the status to answer with.
-pub(super) struct Refused {
+pub(super) struct RejectedRequest {
     pub(super) status: StatusCode,
     pub(super) error: Error,
 }
 
-impl From<Error> for Refused {
+impl From<Error> for RejectedRequest {
     fn from(error: Error) -> Self {
         Self {
             status: StatusCode::BAD_REQUEST,
@@ -102,7 +102,7 @@ pub(super) struct HttpAdapter<T> {
     pub(super) missing_key: MissingKey,
     pub(super) protects_put_and_delete: bool,
     /// Whether a request is compared with the first request that used its key. If this is `None`,
-    /// requests are compared, except that a webhook with a key from its body is refused.
+    /// requests are compared, except that a webhook with a key from its body is rejected.
     pub(super) compares_requests: Option<bool>,
     /// The only part of the body that is compared.
     pub(super) fingerprint_at: Option<ChosenPart>,
@@ -129,7 +129,7 @@ impl<T> HttpAdapter<T> {
         &self,
         request: Request<Bytes>,
         shared: &Shared,
-    ) -> Result<ReadyRequest<T>, Refused> {
+    ) -> Result<ReadyRequest<T>, RejectedRequest> {
         let body = match (self.decoder.decode)(&request) {
             Ok(body) => body,
             Err(error) => return self.prepare_undecodable(request, error, shared),
@@ -159,7 +159,7 @@ impl<T> HttpAdapter<T> {
         request: Request<Bytes>,
         error: Error,
         shared: &Shared,
-    ) -> Result<ReadyRequest<T>, Refused> {
+    ) -> Result<ReadyRequest<T>, RejectedRequest> {
         let (parts, bytes) = request.into_parts();
         let mut binding = RequestBinding::default();
         if !self.decoder.is_custom
@@ -198,11 +198,11 @@ impl<T> HttpAdapter<T> {
         bytes: &Bytes,
         shared: &Shared,
         binding: &mut RequestBinding,
-    ) -> Result<KeyOrUnprotected, Refused> {
+    ) -> Result<KeyOrUnprotected, RejectedRequest> {
         let scope = self
             .scope
             .identify(parts, binding)
-            .map_err(|error| Refused {
+            .map_err(|error| RejectedRequest {
                 status: StatusCode::UNAUTHORIZED,
                 error,
             })?;

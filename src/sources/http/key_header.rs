@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_is_no_key_is_refused() {
+    fn a_value_that_is_no_key_is_rejected() {
         let missing = key(&[]).unwrap_err();
         assert_eq!(missing.kind(), ErrorKind::MissingKey);
         let long = [b'k'; 256];

@@ -139,7 +139,7 @@ impl Reply {
     /// JSON, which cannot hold such bytes.
     pub(super) fn make_headers_text(&mut self) {
         for value in self.headers.values_mut() {
-            // The replacement character is not ASCII, which the conversions from a string refuse.
+            // The replacement character is not ASCII, which the conversions from a string reject.
             if let Cow::Owned(text) = String::from_utf8_lossy(value.as_bytes())
                 && let Ok(text) = HeaderValue::from_bytes(text.as_bytes())
             {

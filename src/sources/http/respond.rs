@@ -20,7 +20,7 @@ use http_body::Body;
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use tracing::Instrument as _;
 
-use super::adapter::{KeyLocation, KeyOrigin, ReadyRequest, Refused};
+use super::adapter::{KeyLocation, KeyOrigin, ReadyRequest, RejectedRequest};
 use super::binding::{BoundPart, RequestBinding};
 use super::reply::Reply;
 use super::service::HttpService;
@@ -71,7 +71,7 @@ impl<T> HttpService<T> {
     }
 
     /// Logs a request that is rejected before its key is claimed, and returns the error reply.
-    fn refuse(&self, Refused { status, mut error }: Refused) -> Reply {
+    fn reject(&self, RejectedRequest { status, mut error }: RejectedRequest) -> Reply {
         let reply = match error.kind() {
             kind @ (ErrorKind::Panic | ErrorKind::Configuration) => problem::not_started(kind),
             _ => problem::unreadable(status, &error, &self.documentation),
@@ -83,7 +83,7 @@ impl<T> HttpService<T> {
             error = error.with_note(KEY_MAY_BE_ELSEWHERE);
         }
         self.idempotency
-            .report_refusal(Some(SourceKind::Http), error);
+            .report_early_failure(Some(SourceKind::Http), error);
         reply
     }
 }
@@ -122,7 +122,7 @@ impl<T: Send + 'static> HttpService<T> {
         let read = catch_unwind(AssertUnwindSafe(|| self.adapter.prepare(request, shared)));
         let read = read.unwrap_or_else(|panic| {
             let whose = "code around the handler (decoder, scope, key, route)";
-            Err(Refused {
+            Err(RejectedRequest {
                 status: StatusCode::INTERNAL_SERVER_ERROR,
                 error: engine::panicked(whose, panic),
             })
@@ -134,7 +134,7 @@ impl<T: Send + 'static> HttpService<T> {
             binding,
         } = match read {
             Ok(ready) => ready,
-            Err(refused) => return self.refuse(refused),
+            Err(rejected) => return self.reject(rejected),
         };
         let deadlines = self.deadlines(&parts);
         let body = match body {
@@ -146,7 +146,7 @@ impl<T: Send + 'static> HttpService<T> {
                     Some((report, span)) => {
                         span.in_scope(|| self.reply_from_report(report, None, &binding))
                     }
-                    None => self.refuse(error.into()),
+                    None => self.reject(error.into()),
                 };
             }
         };
@@ -294,7 +294,7 @@ impl<T: Send + 'static> HttpService<T> {
             Err(error) if error.is::<LengthLimitError>() => self.too_large().into(),
             Err(_) => {
                 let error = Error::new(ErrorKind::Decode, "the body can't be read to its end");
-                self.refuse(error.into()).into()
+                self.reject(error.into()).into()
             }
         };
         response.map(Full::new)
@@ -302,7 +302,7 @@ impl<T: Send + 'static> HttpService<T> {
 
     fn too_large(&self) -> Reply {
         let text = format!("the body is larger than {} bytes", self.max_body_bytes);
-        self.refuse(Refused {
+        self.reject(RejectedRequest {
             status: StatusCode::PAYLOAD_TOO_LARGE,
             error: Error::new(ErrorKind::Decode, text),
         })

@@ -133,7 +133,7 @@ const AN_ARRAY: &str = "not an SQS event: it is an array without `Records`, whic
 struct EventVisitor;
 
 impl EventVisitor {
-    fn refuse<E: serde::de::Error>(self) -> Result<SqsBatch, E> {
+    fn reject<E: serde::de::Error>(self) -> Result<SqsBatch, E> {
         Err(E::custom(NOT_AN_EVENT))
     }
 }
@@ -146,27 +146,27 @@ impl<'de> Visitor<'de> for EventVisitor {
     }
 
     fn visit_unit<E: serde::de::Error>(self) -> Result<SqsBatch, E> {
-        self.refuse()
+        self.reject()
     }
 
     fn visit_bool<E: serde::de::Error>(self, _: bool) -> Result<SqsBatch, E> {
-        self.refuse()
+        self.reject()
     }
 
     fn visit_i64<E: serde::de::Error>(self, _: i64) -> Result<SqsBatch, E> {
-        self.refuse()
+        self.reject()
     }
 
     fn visit_u64<E: serde::de::Error>(self, _: u64) -> Result<SqsBatch, E> {
-        self.refuse()
+        self.reject()
     }
 
     fn visit_f64<E: serde::de::Error>(self, _: f64) -> Result<SqsBatch, E> {
-        self.refuse()
+        self.reject()
     }
 
     fn visit_str<E: serde::de::Error>(self, _: &str) -> Result<SqsBatch, E> {
-        self.refuse()
+        self.reject()
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, _: A) -> Result<SqsBatch, A::Error> {
@@ -180,7 +180,7 @@ impl<'de> Visitor<'de> for EventVisitor {
             if is_records {
                 // With two `Records`, the messages of one would be deleted without running.
                 if records.is_some() {
-                    return self.refuse();
+                    return self.reject();
                 }
                 records = fields
                     .next_value::<Option<Vec<RawBuf>>>()
@@ -191,7 +191,7 @@ impl<'de> Visitor<'de> for EventVisitor {
         }
         match records {
             Some(records) => Ok(SqsBatch { records }),
-            None => self.refuse(),
+            None => self.reject(),
         }
     }
 }

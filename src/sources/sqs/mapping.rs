@@ -1,10 +1,10 @@
-//! Refuses a batch whose event source mapping may delete the messages that fail.
+//! Rejects a batch whose event source mapping may delete the messages that fail.
 //!
 //! Lambda ignores the list of failures in a response unless the mapping has the setting
 //! `ReportBatchItemFailures`, and a function can't see that setting. So the deployment names the
 //! queues whose mappings have it, in an environment variable.
 //!
-//! The batch is refused before any handler runs. Running it, and failing the invocation if one
+//! The batch is rejected before any handler runs. Running it, and failing the invocation if one
 //! message fails, would not be safe: the finished messages would follow a poison message into the
 //! dead-letter queue, and a redrive gives them new message ids, so they would take effect again.
 

@@ -4,7 +4,7 @@
 //!
 //! 1. `lambda_runtime` parses the event into an `SqsBatch` (`event.rs`), whose records are still
 //!    JSON text, and calls `SqsService::process` (`service.rs`). In a deployed function,
-//!    `mapping.rs` refuses the batch unless the deployment has named its queue.
+//!    `mapping.rs` rejects the batch unless the deployment has named its queue.
 //! 2. `SqsBatch::read` parses each record into an `SqsRecord` (`record.rs`). A malformed record
 //!    keeps its error, and later fails alone.
 //! 3. `Records::for_each` (`event.rs`) starts the messages. Those of a standard queue run

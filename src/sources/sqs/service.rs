@@ -489,7 +489,7 @@ impl<B: Send + 'static> SqsService<B> {
         let adapter = &self.processor.adapter;
         if adapter.lacks_chosen_key() {
             adapter.envelope.check_default_key()?;
-            shared.refuse_steps_without_key(&KEY_ADVICE)?;
+            shared.reject_steps_without_key(&KEY_ADVICE)?;
         }
         if adapter.key.place().is_some_and(Key::is_powertools) {
             shared.require_retention()?;

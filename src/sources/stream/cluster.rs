@@ -1,6 +1,6 @@
 //! Chooses the name of the Kafka cluster that goes into the default key of its stream records. If
 //! that name changes, completed stream records get new keys and can run again, so a service that
-//! needs default keys refuses a name that can change.
+//! needs default keys rejects a name that can change.
 
 use super::members::Members;
 use super::reader::KeyRisk;
@@ -66,7 +66,7 @@ impl Cluster {
                  before, start the new mapping after the records that it has completed, or they \
                  run again. More: docs/streams.md#self-managed-clusters",
             )),
-            Self::Listed(servers) => Some(KeyRisk::Refusal(format!(
+            Self::Listed(servers) => Some(KeyRisk::Rejection(format!(
                 "the keys of a self-managed Kafka cluster contain its bootstrap servers, and a new \
                  broker would make completed records run again, so nothing was run. Set \
                  `.original_servers({servers:?})`, and never change it. If the function has already \

@@ -59,9 +59,9 @@ impl Names {
     pub(super) fn members<'a>(&self, event: Raw<'a>) -> Result<Members<'a>, Error> {
         let Some(members) = Members::parse(event) else {
             return Err(if event.get().starts_with('[') {
-                self.refuse("it is an array, as EventBridge Pipes sends it")
+                self.reject("it is an array, as EventBridge Pipes sends it")
             } else {
-                self.refuse("it is not a JSON object")
+                self.reject("it is not a JSON object")
             });
         };
         // Only the event of a tumbling window has these fields.
@@ -82,8 +82,8 @@ impl Names {
         let name = self.records;
         match event.get(name) {
             Ok(Some(records)) => Ok(records),
-            Ok(None) => Err(self.refuse(&format!("it has no `{name}`"))),
-            Err(_) => Err(self.refuse(&format!("it has `{name}` twice"))),
+            Ok(None) => Err(self.reject(&format!("it has no `{name}`"))),
+            Err(_) => Err(self.reject(&format!("it has `{name}` twice"))),
         }
     }
 
@@ -92,7 +92,7 @@ impl Names {
         let records = self.records(&self.members(event)?)?;
         let records = records
             .elements()
-            .ok_or_else(|| self.refuse(&format!("its `{}` is not an array", self.records)))?;
+            .ok_or_else(|| self.reject(&format!("its `{}` is not an array", self.records)))?;
         if let Some(first) = records.first().and_then(|first| Members::parse(*first)) {
             self.check_source(&first)?;
         }
@@ -108,13 +108,13 @@ impl Names {
             .find_map(Raw::string);
         match source {
             Some(source) if !self.sources.contains(&source.as_str()) => {
-                Err(self.refuse(&format!("its records come from {source:?}")))
+                Err(self.reject(&format!("its records come from {source:?}")))
             }
             _ => Ok(()),
         }
     }
 
-    pub(super) fn refuse(&self, defect: &str) -> Error {
+    pub(super) fn reject(&self, defect: &str) -> Error {
         Error::new(
             ErrorKind::Event,
             format!(

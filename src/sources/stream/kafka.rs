@@ -290,15 +290,15 @@ fn read(event: Raw<'_>, original_servers: Option<&str>) -> Result<Batch<KafkaRec
     let partitions = NAMES.records(&event)?;
     let partitions = partitions
         .members()
-        .ok_or_else(|| NAMES.refuse("its `records` is not an object"))?;
+        .ok_or_else(|| NAMES.reject("its `records` is not an object"))?;
     let mut read = Vec::new();
     for (number, (name, records)) in partitions.enumerate() {
         let name = name.ok_or_else(|| {
-            NAMES.refuse("the name of a partition in its `records` is not valid Unicode")
+            NAMES.reject("the name of a partition in its `records` is not valid Unicode")
         })?;
         let records = records
             .elements()
-            .ok_or_else(|| NAMES.refuse("a partition in its `records` is not an array"))?;
+            .ok_or_else(|| NAMES.reject("a partition in its `records` is not an array"))?;
         let partition = Partition {
             cluster: cluster.as_ref().map(Cluster::name),
             name: &name,

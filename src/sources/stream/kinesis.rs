@@ -270,7 +270,7 @@ fn read(event: Raw<'_>) -> Result<Batch<KinesisRecord>, Error> {
         .first()
         .is_some_and(|first| is_table_change(&first.source.data))
     {
-        Some(KeyRisk::Refusal(HOLDS_TABLE_CHANGES.to_owned()))
+        Some(KeyRisk::Rejection(HOLDS_TABLE_CHANGES.to_owned()))
     } else {
         let has_parts = records.iter().any(|record| record.parts.is_some());
         has_parts.then_some(KeyRisk::Warning(AGGREGATES))

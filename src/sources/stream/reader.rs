@@ -54,7 +54,7 @@ pub(super) struct Batch<S> {
 /// then take effect twice. It concerns only a service that uses those keys.
 pub(super) enum KeyRisk {
     Warning(&'static str),
-    Refusal(String),
+    Rejection(String),
 }
 
 pub(super) type Records<S> = Box<dyn Iterator<Item = StreamRecord<S>> + Send>;

@@ -379,7 +379,7 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
         {
             match risk {
                 KeyRisk::Warning(text) => self.key_warning.call_once(|| tracing::warn!("{text}")),
-                KeyRisk::Refusal(text) => return Err(Error::new(ErrorKind::Configuration, text)),
+                KeyRisk::Rejection(text) => return Err(Error::new(ErrorKind::Configuration, text)),
             }
         }
         let place = |record: &StreamRecord<S>| (record.place.clone(), record.parts.unwrap_or(1));

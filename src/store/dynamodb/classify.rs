@@ -209,10 +209,10 @@ fn unsent(error: &(dyn StdError + 'static)) -> Option<Failure> {
             Some(_) => return Some(Failure::NotSent),
             None => {}
         }
-        let is_refused = error
+        let is_connection_refused = error
             .downcast_ref::<io::Error>()
             .is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused);
-        if is_refused || error.is::<ResolveDnsError>() || is_connect_error(error) {
+        if is_connection_refused || error.is::<ResolveDnsError>() || is_connect_error(error) {
             return Some(Failure::NotSent);
         }
         next = error.source();

@@ -31,7 +31,7 @@ impl DynamoDbStore {
             .await
         {
             PlainAnswer::Applied => CommitAnswer::Committed,
-            PlainAnswer::Refused(stored) => {
+            PlainAnswer::ConditionFailed(stored) => {
                 CommitAnswer::RecordRefused(self.parse_record(stored.as_ref()))
             }
             PlainAnswer::Impossible(error) => CommitAnswer::Impossible { write: None, error },
@@ -46,7 +46,7 @@ impl DynamoDbStore {
             .await
         {
             PlainAnswer::Applied => CommitAnswer::Committed,
-            PlainAnswer::Refused(stored) => CommitAnswer::ConditionFailed {
+            PlainAnswer::ConditionFailed(stored) => CommitAnswer::ConditionFailed {
                 failed: vec![0],
                 doubts: Vec::from_iter(write.doubt(stored.as_ref()).map(|doubt| (0, doubt))),
                 // A plain write has no alternatives.

@@ -9,7 +9,7 @@ use aws_sdk_dynamodb::operation::delete_item::DeleteItemError;
 use aws_sdk_dynamodb::operation::put_item::PutItemError;
 use aws_sdk_dynamodb::operation::update_item::UpdateItemError;
 use aws_sdk_dynamodb::types::TransactWriteItem;
-use aws_sdk_dynamodb::types::error::ConditionalCheckFailedException as Refusal;
+use aws_sdk_dynamodb::types::error::ConditionalCheckFailedException;
 
 use super::DynamoDbStore;
 use super::classify::{self, RequestContext};
@@ -20,7 +20,7 @@ use crate::transaction::item::Item;
 pub(super) enum PlainAnswer {
     Applied,
     /// The condition is false for this stored item, or for a missing one.
-    Refused(Option<Item>),
+    ConditionFailed(Option<Item>),
     /// The request can never succeed.
     Impossible(StoreError),
     Failed(StoreError),
@@ -46,7 +46,7 @@ impl DynamoDbStore {
                     )
                     .send();
                 answer(sent.await.map(drop), context, |error| match error {
-                    $error::ConditionalCheckFailedException(refusal) => Some(refusal),
+                    $error::ConditionalCheckFailedException(exception) => Some(exception),
                     _ => None,
                 })
             }};
@@ -68,11 +68,11 @@ impl DynamoDbStore {
     }
 }
 
-/// Classifies the result of a request. `as_refusal` recognizes a failed condition.
+/// Classifies the result of a request. `as_failed_condition` recognizes a failed condition.
 fn answer<'a, E>(
     result: Result<(), SdkError<E, HttpResponse>>,
     context: impl FnOnce() -> RequestContext<'a>,
-    as_refusal: fn(&E) -> Option<&Refusal>,
+    as_failed_condition: fn(&E) -> Option<&ConditionalCheckFailedException>,
 ) -> PlainAnswer
 where
     E: ProvideErrorMetadata + StdError + Send + Sync + 'static,
@@ -80,8 +80,8 @@ where
     let Err(error) = result else {
         return PlainAnswer::Applied;
     };
-    if let Some(refusal) = error.as_service_error().and_then(as_refusal) {
-        PlainAnswer::Refused(refusal.item.clone())
+    if let Some(exception) = error.as_service_error().and_then(as_failed_condition) {
+        PlainAnswer::ConditionFailed(exception.item.clone())
     } else if classify::is_impossible(error.code()) {
         PlainAnswer::Impossible(classify::store_error(&context(), error))
     } else {

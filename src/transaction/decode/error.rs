@@ -14,7 +14,7 @@ const BYTES: &str = "byte array";
 
 /// Returns whether an error of serde is about bytes. The rest of its text may quote a string of the
 /// item.
-fn refuses_bytes(error: &str) -> bool {
+fn rejects_bytes(error: &str) -> bool {
     let value = ["invalid type: ", "invalid value: "]
         .iter()
         .find_map(|start| error.strip_prefix(start));
@@ -25,7 +25,7 @@ thread_local! {
     /// The texts of the errors that were created during decoding. An untagged enum or a flattened
     /// `Option` discards a field's error and goes on, so this list is the only way to notice that a
     /// value was lost.
-    static REFUSALS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+    static ERROR_TEXTS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
 #[derive(Debug)]
@@ -33,7 +33,7 @@ pub(super) struct Error(serde_json::Error);
 
 impl serde::de::Error for Error {
     fn custom<T: fmt::Display>(text: T) -> Self {
-        REFUSALS.with_borrow_mut(|refusals| refusals.push(text.to_string()));
+        ERROR_TEXTS.with_borrow_mut(|texts| texts.push(text.to_string()));
         Self(serde_json::Error::custom(text))
     }
 }
@@ -66,10 +66,10 @@ impl ErrorPath<'_> {
         &self,
         decode: impl FnOnce() -> Result<T, Error>,
     ) -> Result<T, String> {
-        REFUSALS.take();
+        ERROR_TEXTS.take();
         let read = decode();
-        let refusals = REFUSALS.take();
-        let is_lost = refusals.iter().any(|refusal| self.is_lost_by(refusal));
+        let texts = ERROR_TEXTS.take();
+        let is_lost = texts.iter().any(|text| self.is_lost_by(text));
         match read {
             Ok(_) if is_lost => Err(self.describe(&serde_json::Error::custom(BYTES))),
             read => read.map_err(|error| self.describe(&error.0)),
@@ -78,12 +78,12 @@ impl ErrorPath<'_> {
 
     /// Returns whether a discarded error with this text means that a long number or binary data was
     /// lost.
-    fn is_lost_by(&self, refusal: &str) -> bool {
-        let is_about_bytes = refuses_bytes(refusal);
+    fn is_lost_by(&self, text: &str) -> bool {
+        let is_about_bytes = rejects_bytes(text);
         if self.has_long_number.get() {
-            is_about_bytes || refusal.ends_with("128 is not supported")
+            is_about_bytes || text.ends_with("128 is not supported")
         } else {
-            is_about_bytes && (refusal.ends_with("a sequence") || refusal.ends_with("JSON value"))
+            is_about_bytes && (text.ends_with("a sequence") || text.ends_with("JSON value"))
         }
     }
 
@@ -93,12 +93,12 @@ impl ErrorPath<'_> {
         let message = error.to_string();
         let mut candidates = self.as_bytes.take();
         candidates.retain(|(name, _)| self.current.get().is_none_or(|current| current == *name));
-        let is_about_bytes = refuses_bytes(&message) || message.contains("untagged enum");
+        let is_about_bytes = rejects_bytes(&message) || message.contains("untagged enum");
         if is_about_bytes && !candidates.is_empty() {
             let (names, advice): (BTreeSet<_>, BTreeSet<_>) = candidates.into_iter().unzip();
             let names = Vec::from_iter(names.iter().map(|name| format!("{name:?}")));
             let advice = Vec::from_iter(advice.iter().map(FieldAdvice::to_string));
-            let doubt = if refuses_bytes(&message) {
+            let doubt = if rejects_bytes(&message) {
                 ""
             } else {
                 "no variant of an untagged enum fits, perhaps because "

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 /// everything that walks or drops a tree.
 ///
 /// No expression that DynamoDB accepts is nested as deeply. DynamoDB allows 300 operators and
-/// functions, and refuses a second pair of parentheses around the same part.
+/// functions, and rejects a second pair of parentheses around the same part.
 pub(super) const MAX_NESTING: usize = 320;
 
 /// The two kinds of expression. They differ in their keywords and functions.

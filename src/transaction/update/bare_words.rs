@@ -2,7 +2,7 @@
 //!
 //! DynamoDB reads a bare word as the name of an attribute. So `status <> paid` is true even for a
 //! paid order, and `version = version` lacks a `:`. A condition that tests an attribute for such a
-//! word is refused. In other places, a word that looks like a value gets a warning.
+//! word is rejected. In other places, a word that looks like a value gets a warning.
 
 use super::mistake::Mistake;
 use crate::transaction::expression::{Action, Condition, Operand, Operation, Predicate, Segment};

@@ -122,7 +122,7 @@ fn rewrite(text: &str, language: Language, names: &mut Placeholders, written: &m
         match token.kind {
             TokenKind::Name => written.push_str(&names.name_placeholder(token.text)),
             TokenKind::Keyword(keyword) => written.push_str(keyword.as_str()),
-            // The embedded DynamoDB refuses a space after `[`.
+            // The embedded DynamoDB rejects a space after `[`.
             TokenKind::Index => written.extend(token.text.split_ascii_whitespace()),
             TokenKind::NamePlaceholder => {
                 names.use_own_name(token.text);
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn faulty_conditions_are_refused_with_the_fault() {
+    fn faulty_conditions_are_rejected_with_the_fault() {
         for (condition, expected) in [
             ("", "is empty"),
             ("a = 1", "has a number"),

@@ -215,11 +215,11 @@ async fn send(
         Some((*number..number + 1, size(&message.delivery)))
     });
     let groups = requests::pack(sizes);
-    let refused = requests::send(budget, groups, |numbers| {
+    let failures = requests::send(budget, groups, |numbers| {
         let entries = numbers.iter().filter_map(|number| entries.get(number));
         requests::send_messages(client, url, entries.cloned().collect())
     });
-    failed.extend(refused.await);
+    failed.extend(failures.await);
     failed
 }
 

@@ -12,7 +12,7 @@ use crate::engine::RetryBudget;
 use crate::sending::regions::Clients;
 use crate::sources::sqs::requests::{self, MAX_ENTRIES};
 
-/// The code with which SQS refuses a delay that ends more than 12 hours after the receive.
+/// The code with which SQS rejects a delay that ends more than 12 hours after the receive.
 const TOO_LONG: &str = "InvalidParameterValue";
 
 /// Sets each message's visibility timeout to its delay. Logs one warning if SQS rejects any of
@@ -26,8 +26,8 @@ pub(super) async fn change(clients: &Clients, budget: &RetryBudget<'_>, delays: 
             _ => reasons.push(reason),
         }
     }
-    let refused = send_delays(clients, budget, &again).await;
-    reasons.extend(refused.into_iter().map(|(_, reason)| reason));
+    let failures = send_delays(clients, budget, &again).await;
+    reasons.extend(failures.into_iter().map(|(_, reason)| reason));
     if let Some(reason) = reasons.first() {
         let messages = reasons.len();
         tracing::warn!(
@@ -54,13 +54,13 @@ async fn send_delays<'d>(
         };
         let client = clients.for_url(&url);
         let groups = numbers.chunks(MAX_ENTRIES).map(<[usize]>::to_vec);
-        let refused = requests::send(budget, groups.collect(), |numbers| {
+        let failures = requests::send(budget, groups.collect(), |numbers| {
             let entries = numbers
                 .into_iter()
                 .filter_map(|number| entry(number, delays.get(number)?));
             requests::change_visibility(&client, &url, entries.collect())
         });
-        failed.extend(refused.await);
+        failed.extend(failures.await);
     }
     let with_delay = |(number, reason): (usize, _)| Some((delays.get(number)?, reason));
     failed.into_iter().filter_map(with_delay).collect()

@@ -15,8 +15,8 @@ pub(super) enum QueueError {
     Fatal(Error),
     Temporary {
         reason: String,
-        /// Whether SQS has refused this very request. Otherwise the same request may succeed later.
-        is_refusal: bool,
+        /// Whether SQS has rejected this very request. Otherwise the same request may succeed later.
+        is_rejection: bool,
     },
 }
 
@@ -56,8 +56,11 @@ impl QueueError {
         Self::temporary("no answer came in time".to_owned(), false)
     }
 
-    fn temporary(reason: String, is_refusal: bool) -> Self {
-        Self::Temporary { reason, is_refusal }
+    fn temporary(reason: String, is_rejection: bool) -> Self {
+        Self::Temporary {
+            reason,
+            is_rejection,
+        }
     }
 }
 

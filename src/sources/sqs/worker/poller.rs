@@ -87,8 +87,11 @@ impl<B: Send + 'static> Poller<B> {
                 }
                 Err(QueueError::Fatal(error)) => return Err(error),
                 Err(QueueError::Temporary { .. }) if stop.is_requested() => break,
-                Err(QueueError::Temporary { reason, is_refusal }) => {
-                    attempt.take_if(|_| is_refusal);
+                Err(QueueError::Temporary {
+                    reason,
+                    is_rejection,
+                }) => {
+                    attempt.take_if(|_| is_rejection);
                     let time_left = self.note_failed_poll(started, &reason)?;
                     self.back_off(&mut backoff, time_left).await;
                 }

@@ -108,7 +108,7 @@ mod tests {
     use crate::error::ErrorKind;
 
     #[test]
-    fn an_item_that_is_no_parked_change_is_refused_without_its_values() {
+    fn an_item_that_is_no_parked_change_is_rejected_without_its_values() {
         let source = ("source", SourceKind::DynamoDbStream.as_str());
         let payload = ("payload", r#"{"NewImage":{"id":{"S":"secret"}}}"#);
         let cases: [(&[_], _); 8] = [
