@@ -72,7 +72,7 @@ impl CallKey {
 
 impl From<String> for CallKey {
     fn from(key: String) -> Self {
-        Self::new(RecordKey::Own(key), Namespace::Calls)
+        Self::new(RecordKey::Own(key), Namespace::Runs)
     }
 }
 
@@ -168,6 +168,6 @@ mod powertools {
             )
             .with_source(crate::json::describe(&error))
         })?;
-        Ok(CallKey::new(prefix.key(&json)?, Namespace::Calls))
+        Ok(CallKey::new(prefix.key(&json)?, Namespace::Runs))
     }
 }

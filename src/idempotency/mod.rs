@@ -1,16 +1,16 @@
 //! [`Idempotency`], the crate's entry point, and the state that all sources share.
 //!
 //! The builder checks the settings and puts them into one [`Shared`], together with the engine.
-//! Every service and every call of `run` then uses that value to choose a record id, make an
+//! Every service and every `run` call then uses that value to choose a record id, make an
 //! attempt and report the outcome.
 
 mod builder;
-mod call;
 mod call_key;
 mod enclosing;
 mod environment;
 mod parked;
 mod parked_duplicate;
+mod run;
 mod subject;
 mod switch;
 
@@ -19,12 +19,12 @@ use std::sync::{Arc, Once};
 use std::time::{Duration, SystemTime};
 
 pub use self::builder::IdempotencyBuilder;
-pub use self::call::Done;
 pub use self::call_key::CallKey;
 pub(crate) use self::enclosing::Enclosing;
 #[cfg(any(feature = "event", feature = "streams"))]
 pub(crate) use self::parked::ParkedMark;
 pub(crate) use self::parked_duplicate::fail_if_parked;
+pub use self::run::Done;
 pub(crate) use self::subject::{Hints, KeyOrUnprotected};
 use crate::engine::{self, AttemptReport, Deadlines, Engine};
 use crate::error::Error;
@@ -59,7 +59,7 @@ pub struct Idempotency {
     pub(crate) shared: Arc<Shared>,
 }
 
-/// The settings and the engine, shared by all messages and calls.
+/// The settings and the engine, shared by all messages and `run` calls.
 pub(crate) struct Shared {
     instance: InstanceId,
     pub(crate) engine: Engine,

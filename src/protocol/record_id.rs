@@ -21,7 +21,7 @@ const MAX_CONSUMER_BYTES: usize = 255;
 pub const HASHED: &str = "sha256:";
 
 /// The prefix of the key of a `run`, so that a `run` and a message never share a record.
-const CALL: &str = "%run#";
+const RUN: &str = "%run#";
 
 /// The prefix of the key of an HTTP request.
 const REQUEST: &str = "%http#";
@@ -149,12 +149,12 @@ pub fn check_consumer(consumer: &str) -> Result<(), Error> {
 }
 
 /// The kind of work that a key names. It becomes a prefix in the record id, so that a message, a
-/// call of `run` and an HTTP request never share a record, even if their keys are equal.
+/// `run` call and an HTTP request never share a record, even if their keys are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Namespace {
     Messages,
     /// Calls of [`Idempotency::run`](crate::Idempotency::run).
-    Calls,
+    Runs,
     /// HTTP requests.
     Requests,
 }
@@ -209,14 +209,14 @@ impl Namespace {
     fn prefix(self) -> &'static str {
         match self {
             Self::Messages => "",
-            Self::Calls => CALL,
+            Self::Runs => RUN,
             Self::Requests => REQUEST,
         }
     }
 
     /// Splits the text after `<consumer>#` into its namespace, and its key or the key's hash.
     pub fn split(rest: &str) -> (Self, &str) {
-        [Self::Calls, Self::Requests]
+        [Self::Runs, Self::Requests]
             .into_iter()
             .find_map(|namespace| Some((namespace, rest.strip_prefix(namespace.prefix())?)))
             .unwrap_or((Self::Messages, rest))
@@ -271,7 +271,7 @@ mod tests {
     #[test]
     fn long_keys_are_hashed_and_can_not_be_forged() {
         let long = "k".repeat(5_000);
-        for namespace in [Namespace::Messages, Namespace::Calls, Namespace::Requests] {
+        for namespace in [Namespace::Messages, Namespace::Runs, Namespace::Requests] {
             let record_id = |key: &str| namespace.record_id("payments", key);
             let id = record_id(&long);
             assert!(id.len() <= MAX_RECORD_ID_BYTES);
@@ -286,15 +286,15 @@ mod tests {
     }
 
     #[test]
-    fn no_message_has_the_record_of_a_call() {
+    fn no_message_has_the_record_of_a_run() {
         for key in ["k", "", "%run#k", "sha256:k", &"k".repeat(1_015)] {
-            let call = Namespace::Calls.record_id("c", key);
-            let alike = call.strip_prefix("c#").unwrap();
+            let run = Namespace::Runs.record_id("c", key);
+            let alike = run.strip_prefix("c#").unwrap();
             for message in [key, alike] {
-                assert_ne!(Namespace::Messages.record_id("c", message), call, "{key}");
+                assert_ne!(Namespace::Messages.record_id("c", message), run, "{key}");
             }
         }
-        assert_eq!(Namespace::Calls.record_id("c", "k"), "c#%run#k");
+        assert_eq!(Namespace::Runs.record_id("c", "k"), "c#%run#k");
         for ordinary in ["%", "%#", "%2#", "50%off#", "%25#a", "%A#"] {
             assert!(!is_reserved(ordinary), "{ordinary}");
         }
@@ -304,7 +304,7 @@ mod tests {
     fn the_longest_consumer_leaves_room_for_a_hashed_key() {
         let consumer = "c".repeat(MAX_CONSUMER_BYTES);
         check_consumer(&consumer).unwrap();
-        let id = Namespace::Calls.hashed_record_id(&consumer, "k");
+        let id = Namespace::Runs.hashed_record_id(&consumer, "k");
         assert!(id.len() <= MAX_RECORD_ID_BYTES);
         for wrong in ["", " ", "a#b", &"c".repeat(MAX_CONSUMER_BYTES + 1)] {
             assert_eq!(

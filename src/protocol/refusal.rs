@@ -85,7 +85,7 @@ impl ClaimRequest {
         }
         let has_other_settings =
             stored.is_from_service() && own.depends_on_settings() && !record.contradicts(Some(own));
-        let is_waived = own.has_no_payload() && !stored.is_from_call();
+        let is_waived = own.has_no_payload() && !stored.is_from_run();
         let is_same = is_same && !own.is_partial();
         !(is_same || is_waived || (has_other_settings && is_same_whole))
     }

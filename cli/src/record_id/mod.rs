@@ -93,7 +93,7 @@ impl RecordId {
     }
 
     pub(crate) fn is_run(&self) -> bool {
-        self.parts_in(Namespace::Calls).is_some()
+        self.parts_in(Namespace::Runs).is_some()
     }
 
     pub(crate) fn is_request(&self) -> bool {
@@ -114,7 +114,7 @@ impl RecordId {
     /// For the id of a message, returns that of a `run` with the same key.
     pub(crate) fn run(&self) -> Option<Self> {
         let Parts { consumer, key, .. } = self.parts_in(Namespace::Messages)?;
-        Some(Self::new(consumer, Namespace::Calls, key.clone()))
+        Some(Self::new(consumer, Namespace::Runs, key.clone()))
     }
 
     /// For the id of a `run`, returns that of a message with the same key.
@@ -122,7 +122,7 @@ impl RecordId {
     /// A key can be too long for the id of a `run`, and still fit into that of its message. If only
     /// the hash of such a key is known, no record has the returned id.
     pub(crate) fn message(&self) -> Option<Self> {
-        let Parts { consumer, key, .. } = self.parts_in(Namespace::Calls)?;
+        let Parts { consumer, key, .. } = self.parts_in(Namespace::Runs)?;
         Some(Self::new(consumer, Namespace::Messages, key.clone()))
     }
 
@@ -131,12 +131,12 @@ impl RecordId {
     pub(crate) fn reprocessing(&self) -> Option<Self> {
         let consumer = &self.parts_in(Namespace::Messages)?.consumer;
         let key = Key::Known([self.key()?, REDRIVE].concat());
-        Some(Self::new(consumer, Namespace::Calls, key))
+        Some(Self::new(consumer, Namespace::Runs, key))
     }
 
     /// For the id of a reprocessing whose key is known, returns that of the parked record.
     pub(crate) fn parked(&self) -> Option<Self> {
-        let consumer = &self.parts_in(Namespace::Calls)?.consumer;
+        let consumer = &self.parts_in(Namespace::Runs)?.consumer;
         Some(Self::for_message(
             consumer,
             self.key()?.strip_suffix(REDRIVE)?,

@@ -12,8 +12,8 @@ pub(crate) use self::comparison::{Comparison, ReadPayload};
 #[cfg(feature = "event")]
 pub(crate) use self::text::Form;
 use self::text::Kind;
-pub(crate) use self::text::{CALL_PREFIX, STEPS_PREFIX, Scheme, Wrapper};
 pub use self::text::{Chosen, Fingerprint};
+pub(crate) use self::text::{RUN_PREFIX, STEPS_PREFIX, Scheme, Wrapper};
 use crate::json;
 
 impl Fingerprint {
@@ -34,8 +34,8 @@ impl Fingerprint {
     }
 
     /// Makes the fingerprint of the payload of a `run`, which is given as JSON text.
-    pub(crate) fn from_call(json: &str) -> Result<Self, serde_json::Error> {
-        let fingerprint = Self::from_json(Scheme::Call, json)?;
+    pub(crate) fn from_run(json: &str) -> Result<Self, serde_json::Error> {
+        let fingerprint = Self::from_json(Scheme::Run, json)?;
         // In records up to stored format 3, `None` counts as no payload.
         Ok(match json {
             "null" => fingerprint.or_earlier(Self::no_payload()),
@@ -65,11 +65,11 @@ impl Fingerprint {
 
     /// Returns whether a service has made this fingerprint to compare payloads.
     pub(crate) fn is_from_service(&self) -> bool {
-        !self.is_for_steps() && !self.is_from_call()
+        !self.is_for_steps() && !self.is_from_run()
     }
 
-    pub(crate) fn is_from_call(&self) -> bool {
-        self.kind() == Kind::Call
+    pub(crate) fn is_from_run(&self) -> bool {
+        self.kind() == Kind::Run
     }
 
     pub(crate) fn has_no_payload(&self) -> bool {
@@ -79,7 +79,7 @@ impl Fingerprint {
     /// Returns whether settings such as `fingerprint_at` decide how this fingerprint is made. If
     /// so, an earlier deployment may have stored another kind of fingerprint for the same payload.
     pub(crate) fn depends_on_settings(&self) -> bool {
-        !matches!(self.kind(), Kind::Call | Kind::Deletion)
+        !matches!(self.kind(), Kind::Run | Kind::Deletion)
     }
 
     /// Returns whether this fingerprint leaves out a part of the payload, although the user has not
@@ -126,7 +126,7 @@ mod tests {
         let pointers = [Pointer::parse("/a").unwrap()];
         let ways = [
             Scheme::Body(None),
-            Scheme::Call,
+            Scheme::Run,
             Scheme::Fields(None, &pointers),
             Scheme::Fields(Some(Wrapper::Sns), &pointers),
         ];

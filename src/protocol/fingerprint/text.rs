@@ -16,7 +16,7 @@ const VERSION: &str = "1";
 /// payload.
 pub(crate) const STEPS_PREFIX: &str = "steps:";
 /// The prefix of the fingerprint of a `run`'s payload.
-pub(crate) const CALL_PREFIX: &str = "1:call:";
+pub(crate) const RUN_PREFIX: &str = "1:call:";
 const DELETION_PREFIX: &str = "steps:deletion:";
 const NO_PAYLOAD: &str = "steps:none";
 
@@ -62,7 +62,7 @@ pub(crate) enum Scheme<'a> {
     /// The fields of `fingerprint_at`.
     Fields(Option<Wrapper>, &'a [Pointer]),
     /// The payload of a `run`.
-    Call,
+    Run,
     /// The method, route, query and body of an HTTP request.
     Request,
     /// The key and the value of a Kafka record.
@@ -113,7 +113,7 @@ pub(super) enum Kind {
     ReadInPipe,
     /// It only tells apart two events with the same id.
     SharedId,
-    Call,
+    Run,
     /// It only keeps saved results of steps from being used for another payload, as do the next two.
     Steps,
     /// The whole payload of a stream record that deletes an item, and so lacks the values that
@@ -166,7 +166,7 @@ impl Scheme<'_> {
                     push(&pointer.short());
                 }
             }
-            Self::Call => push("call"),
+            Self::Run => push("call"),
             Self::Request => push("http"),
             Self::Kafka => push("kafka"),
             Self::Part => push("part"),
@@ -191,7 +191,7 @@ impl Scheme<'_> {
             Self::Read(Form::Body | Form::S3Record) => Kind::Read,
             Self::Read(Form::WithDetailType) => Kind::ReadWithDetailType,
             Self::Read(Form::PipeMessage | Form::PipeObject | Form::PipeRecord) => Kind::ReadInPipe,
-            Self::Call => Kind::Call,
+            Self::Run => Kind::Run,
             Self::AddedMembers(None) | Self::SecondId(None) => Kind::SharedId,
             Self::AddedMembers(Some(_))
             | Self::SecondId(Some(_))
@@ -237,7 +237,7 @@ impl Kind {
         for (prefix, kind) in [
             (DELETION_PREFIX, Self::Deletion),
             (STEPS_PREFIX, Self::Steps),
-            (CALL_PREFIX, Self::Call),
+            (RUN_PREFIX, Self::Run),
         ] {
             if stored.starts_with(prefix) {
                 return kind;
@@ -422,7 +422,7 @@ mod tests {
         let others = [
             Scheme::Body(None),
             Scheme::Fields(None, &pointers),
-            Scheme::Call,
+            Scheme::Run,
             Scheme::Request,
             Scheme::Kafka,
             Scheme::Part,

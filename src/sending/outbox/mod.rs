@@ -52,7 +52,7 @@ use crate::transaction::row::{Routes, Row};
 
 /// A queue that takes this long to answer is skipped for a while, and so is a queue whose messages
 /// take this long to remove from the table. Otherwise an invocation that calls `Idempotency::run`
-/// many times would wait that long in each call.
+/// many times would wait that long in each `run`.
 const SLOW: Duration = Duration::from_millis(500);
 
 /// The limit of the AWS SDK's backoff between its own retries of a request. If a reply has the

@@ -83,7 +83,7 @@ impl Circumstances<'_> {
     /// Commits a completed record whose result is `content`, and returns its id.
     async fn save(self, content: SkippedContent) -> (String, AttemptReport) {
         let key = format!("skipped#{}", content.hash);
-        let id = Namespace::Calls.record_id(&self.shared.consumer, &key);
+        let id = Namespace::Runs.record_id(&self.shared.consumer, &key);
         let protection = Protection {
             // No handler runs, so a claim would protect nothing.
             mode: Mode::ClaimAtCommit,

@@ -11,7 +11,7 @@ use aws_sdk_dynamodb::types::{AttributeValue, ReturnValue, ReturnValuesOnConditi
 use super::expressions::{number, text};
 use super::{DynamoDbStore, classify};
 use crate::protocol::answer::{ClaimAnswer, RecordView, ReleaseAnswer, StepAnswer, StoreError};
-use crate::protocol::fingerprint::{CALL_PREFIX, Fingerprint, STEPS_PREFIX};
+use crate::protocol::fingerprint::{Fingerprint, RUN_PREFIX, STEPS_PREFIX};
 use crate::protocol::record::{BEFORE_PAYLOAD, Status};
 use crate::protocol::request::{ClaimRequest, ReleaseRequest, StepRequest};
 use crate::transaction::item::Item;
@@ -231,14 +231,14 @@ fn same_payload(
         format!(" AND ({SAME_WHOLE})")
     });
     let with_results = if own.has_no_payload() {
-        values.push((":of_call", text(CALL_PREFIX)));
+        values.push((":of_call", text(RUN_PREFIX)));
         format!("{RESULTS} AND NOT begins_with(#fingerprint, :of_call)")
     } else if own.depends_on_settings() {
         // The `size` of a string counts UTF-16 units.
         let size = own.as_str().encode_utf16().count();
         values.extend([
             (":for_steps", text(STEPS_PREFIX)),
-            (":of_call", text(CALL_PREFIX)),
+            (":of_call", text(RUN_PREFIX)),
             (":scheme", text(own.scheme_prefix())),
             (
                 ":fingerprint_size",

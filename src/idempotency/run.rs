@@ -376,7 +376,7 @@ fn prepare_run_key(
     // A redrive key leads to the same record whether it is given as a string or through
     // `CallKey::of_message`.
     let namespace = if is_redrive {
-        Namespace::Calls
+        Namespace::Runs
     } else {
         namespace
     };
@@ -395,7 +395,7 @@ fn prepare_run_key(
         let may_differ = namespace == Namespace::Messages || is_redrive;
         (shared.engine.steps && may_differ).then(Fingerprint::no_payload)
     } else {
-        Some(Fingerprint::from_call(&json).map_err(no_fingerprint)?)
+        Some(Fingerprint::from_run(&json).map_err(no_fingerprint)?)
     };
     let record_id = key.record_id(namespace, &shared.consumer);
     let subject = KeyOrUnprotected::Key {
@@ -493,7 +493,7 @@ fn done<R: DeserializeOwned>(report: Report) -> Result<Done<R>, Error> {
             )
         })?,
         // The result `()` is never stored, so it is created here. For any other type, a missing
-        // result means that the earlier call was stale, and no value may be made up.
+        // result means that the earlier `run` was stale, and no value may be made up.
         None if type_name::<R>() == type_name::<()>() => serde_json::from_str("null").ok(),
         None => None,
     };
