@@ -5,7 +5,7 @@
 
 use std::sync::LazyLock;
 
-pub use crate::error::{Doubt, HANDLER_FAILED, OwnerKind};
+pub use crate::error::{HANDLER_FAILED, OwnerKind, SuspectCondition};
 #[cfg(feature = "sqs-visibility")]
 pub use crate::json::differences;
 pub use crate::message::steps::{MAX_RESULT_BYTES, StepTimes, hashed_step_name};

@@ -21,12 +21,12 @@ pub(crate) enum ConditionError {
     LostRace {
         writes: String,
     },
-    Doubtful(DoubtfulWrite),
+    Suspect(SuspectWrite),
 }
 
 /// A write whose failed condition does not mean what its author intends.
-pub(crate) struct DoubtfulWrite {
-    pub(crate) doubt: Doubt,
+pub(crate) struct SuspectWrite {
+    pub(crate) condition: SuspectCondition,
     pub(crate) name: String,
     pub(crate) is_put_if_newer: bool,
     pub(crate) remedies: Remedies,
@@ -46,7 +46,7 @@ pub(crate) struct Remedies {
 /// Why a false condition does not mean what its author intends. The message then fails: it is not
 /// stale, and no alternative is committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Doubt {
+pub enum SuspectCondition {
     /// Two numbers compare wrongly, because one or both are strings.
     AmountAsText,
     /// The two versions have different types.
@@ -67,14 +67,14 @@ pub enum Doubt {
     OtherGuardHolds,
 }
 
-impl Doubt {
+impl SuspectCondition {
     /// Returns whether each retry of the message fails in the same way, without anyone's mistake
     /// that could be repaired in the meantime.
     pub(crate) fn is_final(self) -> bool {
         matches!(self, Self::Tie | Self::OtherGuardHolds)
     }
 
-    /// Returns the obstacle that this doubt is. Any other doubt is simply retried.
+    /// Returns the obstacle that this condition is. Any other suspect condition is simply retried.
     pub(crate) fn obstacle(self, is_put_if_newer: bool) -> Option<ObstacleKind> {
         if self.is_final() {
             Some(ObstacleKind::FinalGuard)
@@ -87,7 +87,7 @@ impl Doubt {
 impl ConditionError {
     pub(super) fn obstacle(&self) -> Option<ObstacleKind> {
         match self {
-            Self::Doubtful(write) => write.doubt.obstacle(write.is_put_if_newer),
+            Self::Suspect(write) => write.condition.obstacle(write.is_put_if_newer),
             Self::NoAlternative { .. } | Self::ItemKeepsChanging { .. } | Self::LostRace { .. } => {
                 None
             }
@@ -142,32 +142,34 @@ impl fmt::Display for ConditionError {
                  every time, check that each run reads the whole item from the table, and that a condition \
                  of your own tests only for a change. More: docs/contention.md#if-a-message-keeps-losing"
             ),
-            Self::Doubtful(write) => write.fmt(f),
+            Self::Suspect(write) => write.fmt(f),
         }
     }
 }
 
-impl fmt::Display for DoubtfulWrite {
+impl fmt::Display for SuspectWrite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
-            doubt, name: write, ..
+            condition,
+            name: write,
+            ..
         } = self;
-        let (problem, advice) = match doubt {
-            Doubt::AmountAsText => (
+        let (problem, advice) = match condition {
+            SuspectCondition::AmountAsText => (
                 format!(
                     "the condition of {write} can't compare two amounts, because one or both are strings"
                 ),
                 "Decimal types are stored as strings unless you wrap them in `Number`, both in the item \
                  and in the condition",
             ),
-            Doubt::OtherType => (
+            SuspectCondition::OtherType => (
                 format!(
                     "the stored version can't be compared with the version in {write}, because their types differ"
                 ),
                 "Usually they are a string and a number. Fix the item or the message, and store versions \
                  as numbers",
             ),
-            Doubt::OtherOrder => (
+            SuspectCondition::OtherOrder => (
                 format!(
                     "the stored version can't be compared with the version in {write}, because DynamoDB \
                      sorts strings byte by byte, which does not order \"9\" and \"10\", or times in two \
@@ -175,57 +177,61 @@ impl fmt::Display for DoubtfulWrite {
                 ),
                 "Store the version as a number, in a new attribute, which each stored item must get first",
             ),
-            Doubt::NoItem => (
+            SuspectCondition::NoItem => (
                 format!("the version guard of {write} failed only because the item does not exist"),
                 "If the message may create the item, begin the guard with `attribute_not_exists(id) OR`, where \
                  `id` is the partition key, but only for the first version if the guard expects the previous one",
             ),
-            Doubt::NoVersion => (
+            SuspectCondition::NoVersion => (
                 format!(
                     "the version guard of {write} failed, but the stored version is missing or NULL"
                 ),
                 "Give the item the version of its last applied message",
             ),
-            Doubt::Early => (
+            SuspectCondition::Early => (
                 format!(
                     "the version guard of {write} expects a version that the item does not have yet"
                 ),
                 "The message succeeds once the one before it has arrived. If that one is lost, send it \
                  again",
             ),
-            Doubt::OtherPart => (
+            SuspectCondition::OtherPart => (
                 format!(
                     "the version guard of {write} failed because of a part that tests no version, so the \
                      message may not be outdated"
                 ),
                 "Check what that part tests in the item, and the type of its value",
             ),
-            Doubt::Tie => (
+            SuspectCondition::Tie => (
                 format!("the item of {write} already has this version, but with other contents"),
                 "Have the producer give each change a version that is higher than the one before",
             ),
-            Doubt::OtherGuardHolds => (
+            SuspectCondition::OtherGuardHolds => (
                 format!("{write} is outdated, but the version guard of another write holds"),
                 "If the items are independent, they must be committed separately. If one outdated item \
                  always makes the whole message outdated, add `.if_stale(Transaction::new())`",
             ),
         };
-        let way_to_drop = match doubt {
-            Doubt::NoItem | Doubt::NoVersion | Doubt::OtherPart
+        let way_to_drop = match condition {
+            SuspectCondition::NoItem
+            | SuspectCondition::NoVersion
+            | SuspectCondition::OtherPart
                 if self.remedies.or_else && !self.is_put_if_newer =>
             {
                 ". To drop the message whenever this condition is false, replace `stale_if_condition_fails` \
                  with `.or_else(Transaction::new())`"
             }
-            Doubt::Tie if self.remedies.if_stale => {
+            SuspectCondition::Tie if self.remedies.if_stale => {
                 ". If any of the tied messages will do, and no message has a second guard, add \
                  `.if_stale(Transaction::new())`, which keeps the stored item and drops this message"
             }
             _ => "",
         };
-        let section = match doubt {
-            Doubt::OtherOrder | Doubt::NoVersion => "docs/effects.md#add-a-guard-to-existing-items",
-            Doubt::OtherGuardHolds => "docs/versions.md#if-a-message-has-several-guards",
+        let section = match condition {
+            SuspectCondition::OtherOrder | SuspectCondition::NoVersion => {
+                "docs/effects.md#add-a-guard-to-existing-items"
+            }
+            SuspectCondition::OtherGuardHolds => "docs/versions.md#if-a-message-has-several-guards",
             _ => "docs/outcomes.md#condition",
         };
         write!(

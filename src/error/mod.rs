@@ -22,8 +22,8 @@ use std::time::SystemTime;
 
 use self::causes::write_causes;
 pub(crate) use self::causes::{Chain, cut_for_log, without_request, without_value};
-pub use self::condition::Doubt;
-pub(crate) use self::condition::{ConditionError, DoubtfulWrite, Remedies};
+pub use self::condition::SuspectCondition;
+pub(crate) use self::condition::{ConditionError, Remedies, SuspectWrite};
 pub use self::handler::HANDLER_FAILED;
 pub(crate) use self::handler::{HandlerFailure, Unsettled};
 pub use self::kind::ErrorKind;

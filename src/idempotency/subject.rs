@@ -116,7 +116,7 @@ impl Shared {
     }
 
     /// Returns whether a message needs a key to be protected. With `Claim::ByVersion` it does not,
-    /// so a missing or doubtful key is no reason to fail or to warn.
+    /// so a missing or ambiguous key is no reason to fail or to warn.
     pub(crate) fn needs_keys(&self) -> bool {
         self.mode != Mode::ByVersion
     }

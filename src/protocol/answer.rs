@@ -7,7 +7,7 @@ use std::error::Error as StdError;
 use std::fmt;
 
 use super::record::Record;
-use crate::error::Doubt;
+use crate::error::SuspectCondition;
 
 /// The answer to a claim.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ pub enum CommitAnswer {
         /// The positions of these writes in the request.
         failed: Vec<usize>,
         /// The positions of the failed writes whose failure can't be trusted, each with the reason.
-        doubts: Vec<(usize, Doubt)>,
+        suspects: Vec<(usize, SuspectCondition)>,
         /// The positions of the failed writes on whose items a remembered condition is true now (G6).
         overtaken: Vec<usize>,
     },

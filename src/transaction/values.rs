@@ -1,7 +1,7 @@
 //! Checks for attribute values that DynamoDB rejects in every table, such as an empty set or a
 //! number with too many digits.
 //!
-//! The rules come from DynamoDB's [data types] and [limits]. A doubtful value passes, so that
+//! The rules come from DynamoDB's [data types] and [limits]. A borderline value passes, so that
 //! nothing is rejected here that DynamoDB would accept.
 //!
 //! [data types]: https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/HowItWorks.NamingRulesDataTypes.html

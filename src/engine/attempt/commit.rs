@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use super::cause::Cause;
-use super::{Driver, doubts, errors};
+use super::{Driver, errors, suspects};
 use crate::engine::group::CommitPermit;
 use crate::engine::requests::RequestOutcome;
 use crate::engine::{HeldLocks, LostRace, StoreHealth};
-use crate::error::Doubt;
+use crate::error::SuspectCondition;
 use crate::message::steps::RecordedSteps;
 use crate::protocol::machine::{CommitReply, FailedCondition, Mode, Next, WriteSet};
 use crate::store::{CommitAnswer, CommitRequest, Completion, Failure};
@@ -186,10 +186,10 @@ impl Driver<'_> {
             },
             CommitAnswer::ConditionFailed {
                 failed,
-                doubts,
+                suspects,
                 overtaken,
             } => {
-                return self.condition_failed(request, &failed, doubts, &overtaken, may_land);
+                return self.condition_failed(request, &failed, suspects, &overtaken, may_land);
             }
             CommitAnswer::Impossible { write, error } => {
                 let error = errors::impossible(write, &request.writes, error);
@@ -219,23 +219,23 @@ impl Driver<'_> {
     }
 
     /// Tells the machine that a condition of the handler's writes has failed, and whether an
-    /// alternative applies. Returns the next action. `failed`, `doubts` and `overtaken` have indexes
+    /// alternative applies. Returns the next action. `failed`, `suspects` and `overtaken` have indexes
     /// into `request.writes`.
     fn condition_failed(
         &mut self,
         request: &CommitRequest,
         failed: &[usize],
-        doubts: Vec<(usize, Doubt)>,
+        suspects: Vec<(usize, SuspectCondition)>,
         overtaken: &[usize],
         may_land: bool,
     ) -> Next {
         let keys = &self.engine.key_attributes;
         let writes = || failed.iter().filter_map(|at| request.writes.get(*at));
         let has_if_stale = self.commit.write_sets.has_if_stale();
-        let doubt = doubts::deciding(&request.writes, failed, doubts, has_if_stale);
+        let suspect = suspects::deciding(&request.writes, failed, suspects, has_if_stale);
         let mut is_out_of_restarts = false;
-        let decides = if doubt.is_some() {
-            FailedCondition::InDoubt
+        let decides = if suspect.is_some() {
+            FailedCondition::Suspect
         } else if writes().any(Write::is_version_guard) {
             if self.commit.write_sets.skip_to_if_stale() {
                 FailedCondition::VersionGuardWithAlternative
@@ -265,8 +265,8 @@ impl Driver<'_> {
         if !matches!(next, Next::Commit(_)) {
             let is_only_one = self.commit.write_sets.is_only_one();
             let remedies = errors::remedies(&request.writes, self.machine.mode(), is_only_one);
-            let error = match (doubt, &self.findings.lost_race) {
-                (Some((at, doubt)), _) => doubts::error(doubt, at, &request.writes, remedies),
+            let error = match (suspect, &self.findings.lost_race) {
+                (Some((at, suspect)), _) => suspects::error(suspect, at, &request.writes, remedies),
                 (None, Some(lost)) => lost.error(),
                 (None, None) if is_out_of_restarts => {
                     errors::item_keeps_changing(overtaken, &request.writes)

@@ -27,7 +27,6 @@
 
 mod cause;
 mod commit;
-mod doubts;
 mod ending;
 pub(super) mod errors;
 pub(super) mod handler_errors;
@@ -36,6 +35,7 @@ mod record_requests;
 mod recorder;
 mod state;
 mod steps;
+mod suspects;
 mod timing;
 mod write_sets;
 

@@ -145,11 +145,11 @@ fn with_positions(mut answer: CommitAnswer, positions: &[usize]) -> CommitAnswer
     match &mut answer {
         CommitAnswer::ConditionFailed {
             failed,
-            doubts,
+            suspects,
             overtaken,
         } => {
-            let doubted = doubts.iter_mut().map(|(at, _)| at);
-            let positions = failed.iter_mut().chain(doubted).chain(overtaken);
+            let suspected = suspects.iter_mut().map(|(at, _)| at);
+            let positions = failed.iter_mut().chain(suspected).chain(overtaken);
             positions.for_each(restore);
         }
         CommitAnswer::Impossible { write, .. } => write.iter_mut().for_each(restore),

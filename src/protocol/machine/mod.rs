@@ -296,7 +296,7 @@ impl Machine {
     /// without writes, or fails.
     fn condition_failed(&mut self, failed: FailedCondition) -> Next {
         match failed {
-            FailedCondition::InDoubt => self.settle(),
+            FailedCondition::Suspect => self.settle(),
             // An earlier request with this write set may still be applied. Without a record,
             // nothing would stop both it and an alternative from being applied.
             _ if self.mode == Mode::Unprotected && self.commit_may_land => self.settle(),

@@ -220,7 +220,7 @@ pub enum CommitReply {
 pub enum FailedCondition {
     /// The failure does not mean what the handler intends. For example, a version guard was false,
     /// but the item does not prove that the message is outdated.
-    InDoubt,
+    Suspect,
     /// A version guard was false.
     VersionGuard,
     /// A version guard was false, and the handler gave an `if_stale`.

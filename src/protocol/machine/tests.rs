@@ -478,7 +478,7 @@ fn commit() {
     let other_owner = "record refused: another owner";
     let other_payload = "record refused: another payload";
     let at_commit = "record refused: `INPROGRESS`, at commit";
-    let types = "condition: its failure is in doubt";
+    let types = "condition: suspect";
     let may_land = "condition: any, unprotected, and a copy may land";
     let impossible = "impossible, or its client token was used by another request";
     let wait = "a failure that is worth another attempt";
@@ -590,9 +590,9 @@ fn commit() {
             CommitReply::RecordRefused(ObservedRecord::Unreadable),
             failed(Why::Unreadable, false),
         ),
-        (types, ClaimFirst, false, condition(InDoubt), Next::Release),
-        (types, ByVersion, false, condition(InDoubt), CAUSE),
-        (types, Unprotected, false, condition(InDoubt), CAUSE),
+        (types, ClaimFirst, false, condition(Suspect), Next::Release),
+        (types, ByVersion, false, condition(Suspect), CAUSE),
+        (types, Unprotected, false, condition(Suspect), CAUSE),
         (
             may_land,
             Unprotected,

@@ -164,14 +164,14 @@ impl EventKey {
     /// broker is the producer's, although it serves as the default key.
     pub(super) fn comes_from_producer(&self, event: &Event) -> bool {
         !self.is_assigned_by_aws()
-            || (self.is_default() && event.has_doubtful_id && event.is_from_stream())
+            || (self.is_default() && event.has_ambiguous_id && event.is_from_stream())
     }
 
     /// Returns whether the key may contain the producer's data. Such a key is not logged by
     /// default.
     pub(super) fn is_user_data(&self, event: &Event) -> bool {
         match &self.0 {
-            KeyKind::Own => event.sender.properties().id_is_user_data || event.has_doubtful_id,
+            KeyKind::Own => event.sender.properties().id_is_user_data || event.has_ambiguous_id,
             KeyKind::S3Object => true,
             KeyKind::Shared(key) => key.is_user_data(),
         }

@@ -224,7 +224,7 @@ fn mark_shared_ids(events: &mut [Event]) {
         let are_parts = differ
             || parts.iter().any(|part| match part.sender {
                 Sender::Pipe(PipeSource::Queue) => !handles.insert(part.delivery.receipt_handle()),
-                _ => part.named_source == Some(PipeSource::Stream) && !part.has_doubtful_id,
+                _ => part.named_source == Some(PipeSource::Stream) && !part.has_ambiguous_id,
             });
         parts
             .into_iter()
@@ -242,7 +242,7 @@ fn mark_shared_ids(events: &mut [Event]) {
         let are_different = differ(parts.iter().map(|part| part.payload()));
         for part in parts {
             part.shares_id |= are_parts;
-            part.has_doubtful_id |= are_different;
+            part.has_ambiguous_id |= are_different;
         }
     }
 }

@@ -354,14 +354,14 @@ impl<B: Send + 'static> EventService<B> {
         );
     }
 
-    /// Warns once if the shape of an event leaves its source or its default key in doubt.
+    /// Warns once if the shape of an event leaves its source or its default key ambiguous.
     fn warn_about_guesses(&self, events: &[Result<Event, Error>]) {
         let key = self.processor.adapter.key.place();
         let has_default_key = key.is_some_and(EventKey::is_default);
         let is_guessed = |event: &Event| {
             event.has_guessed_source
                 || event.added_members.is_some()
-                || (has_default_key && event.has_doubtful_id)
+                || (has_default_key && event.has_ambiguous_id)
         };
         if events.iter().flatten().any(is_guessed) {
             warn_once(

@@ -1,7 +1,7 @@
 //! `Event`, and the parsers that recognize an event's source by the shape of its JSON.
 //!
 //! A pipe's input transformer or enrichment can remove or add fields, so the source is sometimes a
-//! guess. The event's flags record such doubts for the key, the fingerprint and the log.
+//! guess. The event's flags record such guesses for the key, the fingerprint and the log.
 
 use std::fmt;
 use std::sync::Arc;
@@ -54,7 +54,7 @@ pub struct Event {
     /// Whether different records of a pipe may have this event's default key. That happens if its
     /// `messageId` may be the user's own field instead of an id from SQS, or if several records
     /// carry the same original message id.
-    pub(super) has_doubtful_id: bool,
+    pub(super) has_ambiguous_id: bool,
     /// Whether the record is assumed to come from SQS only because it has a `messageId`, which may
     /// be a field of the user's.
     pub(super) has_guessed_source: bool,
@@ -263,7 +263,7 @@ impl Event {
         let event_id = (source == PipeSource::Stream || delivery.message_id().is_none())
             .then(event_id)
             .flatten();
-        let has_doubtful_id = other_id.is_some()
+        let has_ambiguous_id = other_id.is_some()
             || (!is_from_queue && event_id.is_none() && delivery.message_id().is_some());
         if let Some(id) = event_id {
             delivery.fields_mut().message_id = Some(id);
@@ -271,7 +271,7 @@ impl Event {
         Self {
             is_ordered: !is_from_queue || delivery.is_fifo(),
             named_source,
-            has_doubtful_id,
+            has_ambiguous_id,
             has_guessed_source,
             other_id,
             ..Self::new(Sender::Pipe(source), record.get(), delivery)
@@ -286,7 +286,7 @@ impl Event {
             is_ordered: false,
             named_source: None,
             shares_id: false,
-            has_doubtful_id: false,
+            has_ambiguous_id: false,
             has_guessed_source: false,
             other_id: None,
             added_members: None,

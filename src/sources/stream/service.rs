@@ -466,11 +466,11 @@ impl<B: Send + 'static, S: Source> StreamService<B, S> {
             shared.require_records("a fingerprint")?;
         }
         let mut identities = HashSet::new();
-        let mut in_doubt = records.iter().filter(|record| {
+        let mut ambiguous = records.iter().filter(|record| {
             record.identity.is_some() && (adapter.reader.may_share_identity)(&record.source)
         });
         let identity_is_key = !adapter.has_key_by() && shared.needs_keys();
-        if identity_is_key && !in_doubt.all(|record| identities.insert(&record.identity)) {
+        if identity_is_key && !ambiguous.all(|record| identities.insert(&record.identity)) {
             return wrong(
                 "several stream records have the same sequence number, because Lambda has \
                 split an aggregate for enhanced fan-out. Nothing was run, since all but one would \

@@ -20,7 +20,7 @@ use aws_smithy_runtime_api::client::dns::ResolveDnsError;
 use super::connecting::{CONNECT_TIMEOUT, Connecting};
 use super::expressions::Layout;
 use super::{redact, throttling};
-use crate::error::Doubt;
+use crate::error::SuspectCondition;
 use crate::error::{Chain, without_request};
 use crate::protocol::answer::{CommitAnswer, Failure, RecordView, StoreError};
 use crate::protocol::request::CommitRequest;
@@ -271,8 +271,8 @@ pub(super) fn canceled(
         .map(|at| at - writes_from)
         .collect();
     let stored_at = |at: usize| reasons.get(at + writes_from)?.item();
-    let doubt_at = |&at: &usize| Some((at, writes.get(at)?.doubt(stored_at(at))?));
-    let mut doubts: Vec<_> = failed.iter().filter_map(doubt_at).collect();
+    let suspect_at = |&at: &usize| Some((at, writes.get(at)?.suspect_condition(stored_at(at))?));
+    let mut suspects: Vec<_> = failed.iter().filter_map(suspect_at).collect();
     let mut overtaken = failed.clone();
     overtaken.retain(|&at| {
         writes
@@ -292,28 +292,28 @@ pub(super) fn canceled(
     };
     // Returns whether the item of such a guard has the message's version or a newer one.
     let is_reached = |is_wanted: fn(&Write) -> bool| {
-        let is_in_doubt = |at| {
-            doubts
+        let is_suspect = |at| {
+            suspects
                 .iter()
-                .any(|&(of, doubt)| of == at && doubt != Doubt::Tie)
+                .any(|&(of, suspect)| of == at && suspect != SuspectCondition::Tie)
         };
-        (failed.iter()).any(|&at| writes.get(at).is_some_and(is_wanted) && !is_in_doubt(at))
+        (failed.iter()).any(|&at| writes.get(at).is_some_and(is_wanted) && !is_suspect(at))
     };
     if is_reached(Write::guards_whole_message) {
-        let doubts = Vec::new();
+        let suspects = Vec::new();
         return Some(CommitAnswer::ConditionFailed {
             failed,
-            doubts,
+            suspects,
             overtaken,
         });
     }
     if is_reached(Write::is_version_guard) && !is_any_busy(&Write::is_version_guard) {
         // A newer message may have changed the items of the other writes, so it is no error if those
         // writes are invalid now, or if their conditions can't be compared with the items.
-        doubts.retain(|(at, _)| writes.get(*at).is_some_and(Write::is_version_guard));
+        suspects.retain(|(at, _)| writes.get(*at).is_some_and(Write::is_version_guard));
         return Some(CommitAnswer::ConditionFailed {
             failed,
-            doubts,
+            suspects,
             overtaken,
         });
     }
@@ -331,7 +331,7 @@ pub(super) fn canceled(
     if !failed.is_empty() && !is_any_busy(&would_decide) {
         return Some(CommitAnswer::ConditionFailed {
             failed,
-            doubts,
+            suspects,
             overtaken,
         });
     }

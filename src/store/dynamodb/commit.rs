@@ -48,7 +48,11 @@ impl DynamoDbStore {
             PlainAnswer::Applied => CommitAnswer::Committed,
             PlainAnswer::ConditionFailed(stored) => CommitAnswer::ConditionFailed {
                 failed: vec![0],
-                doubts: Vec::from_iter(write.doubt(stored.as_ref()).map(|doubt| (0, doubt))),
+                suspects: Vec::from_iter(
+                    write
+                        .suspect_condition(stored.as_ref())
+                        .map(|suspect| (0, suspect)),
+                ),
                 // A plain write has no alternatives.
                 overtaken: Vec::new(),
             },

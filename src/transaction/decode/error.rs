@@ -98,13 +98,13 @@ impl ErrorPath<'_> {
             let (names, advice): (BTreeSet<_>, BTreeSet<_>) = candidates.into_iter().unzip();
             let names = Vec::from_iter(names.iter().map(|name| format!("{name:?}")));
             let advice = Vec::from_iter(advice.iter().map(FieldAdvice::to_string));
-            let doubt = if rejects_bytes(&message) {
+            let guess = if rejects_bytes(&message) {
                 ""
             } else {
                 "no variant of an untagged enum fits, perhaps because "
             };
             return format!(
-                "{doubt}the attribute {} holds binary data or a long number, which its type can't \
+                "{guess}the attribute {} holds binary data or a long number, which its type can't \
                  hold exactly, and which needs a plain struct. {}. More: docs/types.md",
                 names.join(" or "),
                 advice.join(". ")

@@ -7,7 +7,7 @@
 
 use std::mem::discriminant;
 
-use super::{Compared, Doubt, FalseCondition};
+use super::{Compared, FalseCondition, SuspectCondition};
 use crate::json;
 use crate::transaction::expression::operands::amount;
 use crate::transaction::expression::{Comparator, Condition, Path, Predicate, Segment};
@@ -57,34 +57,34 @@ impl Compared<'_> {
     }
 
     /// Returns why DynamoDB can't order the two values as they are meant, if both exist.
-    pub(super) fn order_doubt(&self) -> Option<Doubt> {
+    pub(super) fn suspect_order(&self) -> Option<SuspectCondition> {
         let stored = self.stored?;
         if discriminant(stored) != discriminant(self.ours) {
-            return Some(Doubt::OtherType);
+            return Some(SuspectCondition::OtherType);
         }
-        (!are_ordered(self.ours, stored)).then_some(Doubt::OtherOrder)
+        (!are_ordered(self.ours, stored)).then_some(SuspectCondition::OtherOrder)
     }
 }
 
 impl<'a> FalseCondition<'a> {
-    /// Returns a doubt if a comparison of two numbers has failed only because one or both are held
+    /// Returns a suspect condition if a comparison of two numbers has failed only because one or both are held
     /// as strings.
-    pub(super) fn amount_doubt(&self) -> Option<Doubt> {
+    pub(super) fn suspect_amount(&self) -> Option<SuspectCondition> {
         let mut mistakes = self.compared().filter(Compared::fails_as_text);
         mistakes
             .any(|mistake| self.may_be_to_blame(&mistake))
-            .then_some(Doubt::AmountAsText)
+            .then_some(SuspectCondition::AmountAsText)
     }
 
-    /// Returns a doubt if `<`, `>` or `BETWEEN` has met two values that it can't order as they are
+    /// Returns a suspect condition if `<`, `>` or `BETWEEN` has met two values that it can't order as they are
     /// meant, such as a number and a timestamp.
-    pub(super) fn order_doubt(&self) -> Option<Doubt> {
+    pub(super) fn suspect_order(&self) -> Option<SuspectCondition> {
         let orderings = self
             .compared()
             .filter(|compared| compared.comparator.is_ordering());
         orderings
             .filter(|compared| self.may_be_to_blame(compared))
-            .find_map(|compared| compared.order_doubt())
+            .find_map(|compared| compared.suspect_order())
     }
 
     fn may_be_to_blame(&self, mistake: &Compared<'_>) -> bool {

@@ -14,7 +14,7 @@ use std::cmp::Ordering;
 use aws_sdk_dynamodb::types::AttributeValue;
 
 use super::evaluator::{all, comparison_holds, decide, find, find_inside, not};
-use super::{Compared, Doubt, FalseCondition};
+use super::{Compared, FalseCondition, SuspectCondition};
 use crate::json;
 use crate::transaction::equality::is_equal;
 use crate::transaction::expression::{
@@ -72,7 +72,7 @@ impl<'f, 'a> Guard<'f, 'a> {
     }
 
     /// Returns why the stored item does not prove that the message is outdated.
-    pub(super) fn doubt(&self) -> Option<Doubt> {
+    pub(super) fn suspect_condition(&self) -> Option<SuspectCondition> {
         let is_present = |path: &Path<'a>| self.is_surely_present(path);
         if self.is_false(is_present, |_| None) {
             return None;
@@ -81,7 +81,7 @@ impl<'f, 'a> Guard<'f, 'a> {
             return Some(self.cause());
         }
         let is_tie = self.versions.iter().all(Version::is_tie);
-        (is_tie && self.failed.would_change_the_item()).then_some(Doubt::Tie)
+        (is_tie && self.failed.would_change_the_item()).then_some(SuspectCondition::Tie)
     }
 
     /// Evaluates the guard with these two functions, which return `None` for an unknown answer. Returns
@@ -121,7 +121,7 @@ impl<'f, 'a> Guard<'f, 'a> {
         }
         let order = compare(stored, compared.ours)?;
         if compared.comparator.is_ordering() {
-            let is_ordered = compared.order_doubt().is_none();
+            let is_ordered = compared.suspect_order().is_none();
             return is_ordered.then_some(compared.comparator.holds(order));
         }
         // Two spellings of one time are not equal for DynamoDB.
@@ -139,7 +139,7 @@ impl<'f, 'a> Guard<'f, 'a> {
     }
 
     /// Returns the cause of a failure that proves nothing, for the error.
-    fn cause(&self) -> Doubt {
+    fn cause(&self) -> SuspectCondition {
         let is_present = |path: &Path<'a>| Some(self.failed.evaluator.stored_at(path).is_some());
         let as_dynamodb = |compared: &Compared<'a>| {
             self.find_version(compared)?;
@@ -149,18 +149,18 @@ impl<'f, 'a> Guard<'f, 'a> {
         if !self.is_false(is_present, as_dynamodb) {
             // The other parts of `put_if_newer` test how the stored version is written.
             return match self.failed.write.is_put_if_newer() {
-                true => Doubt::OtherOrder,
-                false => Doubt::OtherPart,
+                true => SuspectCondition::OtherOrder,
+                false => SuspectCondition::OtherPart,
             };
         }
         if self.failed.evaluator.stored.is_none() {
-            return Doubt::NoItem;
+            return SuspectCondition::NoItem;
         }
         if self.is_false(is_present, |_| None) {
-            return Doubt::OtherPart;
+            return SuspectCondition::OtherPart;
         }
-        let mut doubts = self.versions.iter().filter_map(Version::doubt);
-        doubts.next().unwrap_or(Doubt::OtherPart)
+        let mut suspects = self.versions.iter().filter_map(Version::suspect_condition);
+        suspects.next().unwrap_or(SuspectCondition::OtherPart)
     }
 }
 
@@ -187,14 +187,14 @@ impl Version<'_> {
         }
     }
 
-    fn doubt(&self) -> Option<Doubt> {
+    fn suspect_condition(&self) -> Option<SuspectCondition> {
         let Some(stored) = self.compared.stored.filter(|stored| !stored.is_null()) else {
-            return Some(Doubt::NoVersion);
+            return Some(SuspectCondition::NoVersion);
         };
         let is_early =
             self.is_expected() && !self.is_reached() && !is_equal(stored, self.compared.ours);
-        let doubt = self.compared.order_doubt();
-        doubt.or(is_early.then_some(Doubt::Early))
+        let suspect = self.compared.suspect_order();
+        suspect.or(is_early.then_some(SuspectCondition::Early))
     }
 }
 

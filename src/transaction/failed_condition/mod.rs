@@ -23,7 +23,7 @@ use super::expression::{
 };
 use super::item::Item;
 use super::write::{Kind, Opposites, Write};
-use crate::error::Doubt;
+use crate::error::SuspectCondition;
 
 /// Returns whether a write of an alternative has failed because another writer has made a remembered
 /// condition true, so that the chain must start again (G6). `stored` is the item that DynamoDB has
@@ -41,7 +41,7 @@ pub fn is_overtaken(write: &Write, stored: Option<&Item>) -> bool {
 impl Write {
     /// Returns why the failure of this write's condition can't be trusted, given the `stored` item
     /// that DynamoDB has returned. If an expression can't be parsed, DynamoDB's answer counts.
-    pub(crate) fn doubt(&self, stored: Option<&Item>) -> Option<Doubt> {
+    pub(crate) fn suspect_condition(&self, stored: Option<&Item>) -> Option<SuspectCondition> {
         // The chain starts again, and the handler's own condition is judged then (G6).
         if is_overtaken(self, stored) {
             return None;
@@ -57,15 +57,15 @@ impl Write {
             evaluator: Evaluator::new(write, stored),
         };
         if !self.is_version_guard() {
-            return failed.amount_doubt();
+            return failed.suspect_amount();
         }
         if self.kind() == Kind::Delete && failed.evaluator.stored.is_none() {
             return None;
         }
         match Guard::analyze(&failed) {
-            Some(guard) => guard.doubt(),
+            Some(guard) => guard.suspect_condition(),
             // A guard without a version, such as `expires > :now`, is the user's explicit choice.
-            None => failed.amount_doubt().or_else(|| failed.order_doubt()),
+            None => failed.suspect_amount().or_else(|| failed.suspect_order()),
         }
     }
 }

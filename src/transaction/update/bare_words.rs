@@ -13,7 +13,7 @@ use crate::transaction::expression::{Action, Condition, Operand, Operation, Pred
 pub(super) struct BareWords {
     /// Whether one of these operands is a word such as `PAID`. It could still be the name of an
     /// attribute, so this leads only to a warning.
-    pub(super) is_any_doubtful: bool,
+    pub(super) is_any_like_value: bool,
 }
 
 impl BareWords {
@@ -68,7 +68,7 @@ impl BareWords {
         if is_constant(word) {
             return Err(Mistake::BareWord { text, word });
         }
-        self.is_any_doubtful |= resembles_value(word);
+        self.is_any_like_value |= resembles_value(word);
         Ok(())
     }
 

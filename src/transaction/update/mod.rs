@@ -299,7 +299,7 @@ impl Update {
             update: parsed.update_expression(names),
             condition: parsed.condition_expression(names),
             compares_amount: parsed.compares_amount(),
-            has_doubtful_name: parsed.has_doubtful_name,
+            has_name_like_value: parsed.has_name_like_value,
         };
         let wrong_operand = || parsed.check_operands().err().map(|error| error.to_string());
         (written, self.misused(names).or_else(wrong_operand))
@@ -332,7 +332,7 @@ struct Written {
     update: String,
     condition: Option<String>,
     compares_amount: bool,
-    has_doubtful_name: bool,
+    has_name_like_value: bool,
 }
 
 /// Returns the error text for a placeholder that does not start with its `mark`, `:` or `#`.
@@ -351,7 +351,7 @@ impl From<Update> for Write {
         let mut names = Placeholders::new(&update.names);
         let (written, error) = update.expressions(&mut names);
         let error = update.error.or(error);
-        if written.has_doubtful_name && error.is_none() {
+        if written.has_name_like_value && error.is_none() {
             tracing::warn!(
                 table = update.table,
                 "an `Update` has a bare word such as `PAID` where a value is expected, and DynamoDB reads it as \

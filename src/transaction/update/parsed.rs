@@ -22,7 +22,7 @@ pub(super) struct Parsed<'a> {
     /// The tree for each of the update's conditions.
     conditions: Vec<ConditionExpression<'a>>,
     /// Whether a bare word such as `PAID` stands where the user probably meant a value.
-    pub(super) has_doubtful_name: bool,
+    pub(super) has_name_like_value: bool,
 }
 
 impl<'a> Parsed<'a> {
@@ -54,7 +54,7 @@ impl<'a> Parsed<'a> {
             update,
             actions,
             conditions,
-            has_doubtful_name: words.is_any_doubtful,
+            has_name_like_value: words.is_any_like_value,
         })
     }
 

@@ -295,7 +295,7 @@ impl Memory {
         });
         (!failed.is_empty()).then_some(CommitAnswer::ConditionFailed {
             failed,
-            doubts: Vec::new(),
+            suspects: Vec::new(),
             overtaken,
         })
     }
