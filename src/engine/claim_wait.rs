@@ -7,7 +7,7 @@ use super::deadlines::{Backoff, Deadlines};
 use super::{AttemptReport, Engine};
 use crate::error::Progress;
 use crate::protocol::record::{Lease, Moment};
-use crate::protocol::verdict::{Retry, Verdict};
+use crate::protocol::verdict::{Redelivery, Verdict};
 use crate::runtime::fairness::unconstrained;
 
 /// A claim that has kept an attempt from its key.
@@ -28,13 +28,13 @@ pub(crate) enum KeyAfterWait {
 
 impl AttemptReport {
     /// Returns the claim at which this attempt has failed, if the message waits for it (W1).
-    pub(crate) fn claim_to_wait_for(&self, retry: Retry) -> Option<MetClaim> {
+    pub(crate) fn claim_to_wait_for(&self, redelivery: Redelivery) -> Option<MetClaim> {
         let error = self.result.as_ref().err()?;
         let until = match error.other_payload() {
             Some(Progress::Claimed { until }) => *until,
             _ => error.held_until(),
         };
-        match error.verdict(retry) {
+        match error.verdict(redelivery) {
             Verdict::Wait => Some(MetClaim { until }),
             Verdict::Block
             | Verdict::FailAlone

@@ -3,11 +3,11 @@
 
 use super::parked::ParkedMark;
 use crate::error::{Error, RecordError};
-use crate::protocol::verdict::{Retry, Verdict};
+use crate::protocol::verdict::{Redelivery, Verdict};
 use crate::report::{Outcome, Report, classify_error};
 
 /// Turns the report of a duplicate into a failure if its key is parked, unless the verdict is `Replay`.
-pub(crate) fn fail_if_parked(report: &mut Report, retry: Retry) {
+pub(crate) fn fail_if_parked(report: &mut Report, redelivery: Redelivery) {
     // To the engine, a parked key is a completed one. Only the stored result shows the difference.
     if report.outcome != Outcome::Duplicate {
         return;
@@ -19,7 +19,7 @@ pub(crate) fn fail_if_parked(report: &mut Report, retry: Retry) {
         return;
     };
     let error = Error::from(RecordError::Parked { has_called_others });
-    match error.verdict(retry) {
+    match error.verdict(redelivery) {
         Verdict::Replay => {}
         Verdict::Block | Verdict::FailAlone | Verdict::Wait | Verdict::Skip | Verdict::Park => {
             (report.outcome, report.reason) = classify_error(&error);

@@ -25,7 +25,7 @@ use crate::message::{Attempt, HandlerError, SourceKind};
 use crate::protocol::fingerprint::{Fingerprint, Fingerprints};
 use crate::protocol::record_id::{Namespace, RecordKey, given_key};
 use crate::protocol::retention::Retention;
-use crate::protocol::verdict::Retry;
+use crate::protocol::verdict::Redelivery;
 use crate::report::{self, Outcome, Reason, Report, SpanFields};
 use crate::runtime::panic;
 use crate::sending::outbox::Rows;
@@ -279,7 +279,7 @@ impl Idempotency {
         if source.is_none() {
             report.error.iter_mut().for_each(Error::advise_run_caller);
         }
-        fail_if_parked(&mut report, Retry::Caller);
+        fail_if_parked(&mut report, Redelivery::Caller);
         // R11. The message's report counts this lost race. Alarms would count it as a failure.
         if !has_lost_in_handler {
             report = self.publish(source, report, &span);

@@ -1,14 +1,14 @@
 //! Decides what follows an obstacle, for every source (docs/design.md, "What follows an obstacle").
 //!
-//! A source only declares how its sender retries. No match here has a wildcard, so a new
+//! A source only declares how its sender redelivers. No match here has a wildcard, so a new
 //! obstacle or a new kind of sender forces a decision for each combination.
 
 use crate::error::{Error, Obstacle, ObstacleKind};
 
-/// How the sender of a message retries it after a failure.
+/// How the sender of a message redelivers it after a failure.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[allow(dead_code, reason = "each source declares one, and each is a feature")]
-pub(crate) enum Retry {
+pub(crate) enum Redelivery {
     /// SQS, also behind a pipe. It hides the message until a crashed claim has ended, keeps it for at
     /// most 14 days, and has a dead-letter queue.
     Queue,
@@ -45,30 +45,31 @@ pub(crate) enum Verdict {
 }
 
 /// Returns what happens to a message that has met `obstacle`.
-fn verdict(obstacle: Obstacle, retry: Retry) -> Verdict {
+fn verdict(obstacle: Obstacle, redelivery: Redelivery) -> Verdict {
     use ObstacleKind::{
         Claim, FinalGuard, ForeignSteps, OtherClaim, OtherCompleted, OtherSteps, ParkedKey,
         UnorderedVersions,
     };
-    use Retry::{Caller, Invocation, PipeFromStream, Queue, Shard, ShardWithParking};
+    use Redelivery::{Caller, Invocation, PipeFromStream, Queue, Shard, ShardWithParking};
     use Verdict::{Block, FailAlone, Park, Replay, Skip, Wait};
 
     match (obstacle.kind, obstacle.is_in_run) {
-        (FinalGuard, _) => match retry {
+        (FinalGuard, _) => match redelivery {
             Queue | Invocation | Caller => FailAlone,
             PipeFromStream | Shard => Skip,
             ShardWithParking => Park,
         },
         // An operator can still repair such a message, so it is never dropped, but it can be parked. If
         // steps have run for another payload, their results can't be reused (S13).
-        (UnorderedVersions, _) | (OtherCompleted { .. }, true) | (OtherSteps, false) => match retry
-        {
-            Queue | Invocation | PipeFromStream | Shard | Caller => Block,
-            ShardWithParking => Park,
-        },
+        (UnorderedVersions, _) | (OtherCompleted { .. }, true) | (OtherSteps, false) => {
+            match redelivery {
+                Queue | Invocation | PipeFromStream | Shard | Caller => Block,
+                ShardWithParking => Park,
+            }
+        }
         (ForeignSteps, _) | (Claim | OtherClaim | OtherSteps | ParkedKey, true) => Block,
         // P3.3. If the attempt that holds the claim fails, this payload is the one to run.
-        (Claim | OtherClaim, false) => match retry {
+        (Claim | OtherClaim, false) => match redelivery {
             Queue | Caller => Block,
             Invocation | PipeFromStream | Shard | ShardWithParking => Wait,
         },
@@ -78,7 +79,7 @@ fn verdict(obstacle: Obstacle, retry: Retry) -> Verdict {
                 is_by_default,
             },
             false,
-        ) => match retry {
+        ) => match redelivery {
             Queue if outlives_message => FailAlone,
             // A mismatch of fields that the user has chosen keeps failing.
             PipeFromStream | Shard if is_by_default => Skip,
@@ -86,7 +87,7 @@ fn verdict(obstacle: Obstacle, retry: Retry) -> Verdict {
             ShardWithParking => Park,
         },
         // P2. A stream has parked the key itself. Any other source would lose its message.
-        (ParkedKey, false) => match retry {
+        (ParkedKey, false) => match redelivery {
             Shard | ShardWithParking => Replay,
             Queue | Invocation | PipeFromStream | Caller => Block,
         },
@@ -95,8 +96,8 @@ fn verdict(obstacle: Obstacle, retry: Retry) -> Verdict {
 
 impl Error {
     /// Returns what happens to a message that has failed with this error.
-    pub(crate) fn verdict(&self, retry: Retry) -> Verdict {
+    pub(crate) fn verdict(&self, redelivery: Redelivery) -> Verdict {
         self.obstacle()
-            .map_or(Verdict::Block, |obstacle| verdict(obstacle, retry))
+            .map_or(Verdict::Block, |obstacle| verdict(obstacle, redelivery))
     }
 }

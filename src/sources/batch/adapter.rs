@@ -13,7 +13,7 @@ use crate::idempotency::{Shared, fail_if_parked};
 use crate::message::{Attempt, Source, SourceKind};
 use crate::protocol::fingerprint::Fingerprint;
 use crate::protocol::record_id::RecordKey;
-use crate::protocol::verdict::Retry;
+use crate::protocol::verdict::Redelivery;
 use crate::report::{Reason, Report};
 use crate::trace::TraceContext;
 use crate::transaction::Prepared;
@@ -27,8 +27,8 @@ pub(crate) trait Adapter: Send + Sync {
     /// What a message keeps while its handler runs, for another attempt and for `conclude`.
     type Kept: Send + Sync;
 
-    /// Returns how the record's sender retries it, which decides what follows an obstacle.
-    fn retry(&self, record: &Self::Record) -> Retry;
+    /// Returns how the record's sender redelivers it, which decides what follows an obstacle.
+    fn redelivery(&self, record: &Self::Record) -> Redelivery;
 
     /// Decodes a record and finds its key and fingerprint, without a request to DynamoDB.
     fn prepare(&self, record: Self::Record) -> ReadyOrSkipped<Self::Body, Self::Source>;
@@ -99,7 +99,7 @@ pub(crate) struct Circumstances<'a> {
     /// What has protected the message's own attempt.
     pub(crate) protection: &'a Protection,
     pub(super) why_unprotected: Option<Reason>,
-    pub(crate) retry: Retry,
+    pub(crate) redelivery: Redelivery,
     #[cfg_attr(not(any(feature = "event", feature = "streams")), allow(dead_code))]
     pub(crate) deadlines: Deadlines,
     /// When the message has started.
@@ -110,7 +110,7 @@ impl Circumstances<'_> {
     pub(crate) fn report(self, ended: AttemptReport) -> Report {
         let mut report =
             (self.shared).report(ended, self.protection, self.why_unprotected, self.started);
-        fail_if_parked(&mut report, self.retry);
+        fail_if_parked(&mut report, self.redelivery);
         report
     }
 }

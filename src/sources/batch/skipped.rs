@@ -35,7 +35,7 @@ impl Circumstances<'_> {
         position: Option<&str>,
         content: impl FnOnce() -> SkippedContent,
     ) -> Report {
-        let is_to_skip = |error: &Error| match error.verdict(self.retry) {
+        let is_to_skip = |error: &Error| match error.verdict(self.redelivery) {
             Verdict::Skip => true,
             Verdict::Block
             | Verdict::FailAlone

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::adapter::{Adapter, Again};
 use super::processor::{MessageContext, Processor};
 use crate::engine::{AttemptReport, ClaimWait, KeyAfterWait, Protection, left};
-use crate::protocol::verdict::Retry;
+use crate::protocol::verdict::Redelivery;
 
 /// The time that has to be left for a handler to start after a wait.
 const MIN_HANDLER_TIME: Duration = Duration::from_secs(3);
@@ -20,7 +20,7 @@ impl<D: Adapter> Processor<D> {
     pub(super) async fn attempt_after_claim(
         &self,
         mut last: AttemptReport,
-        retry: Retry,
+        redelivery: Redelivery,
         kept: &D::Kept,
         protection: &Protection,
         context: &MessageContext<'_>,
@@ -33,7 +33,7 @@ impl<D: Adapter> Processor<D> {
         // A function with Lambda's default timeout never has 3 seconds left.
         let min_time = MIN_HANDLER_TIME.min(left(deadlines.deadline, self.now()) / 2);
         let mut wait = ClaimWait::new(engine, &protection.id, deadlines);
-        while let Some(claim) = last.claim_to_wait_for(retry) {
+        while let Some(claim) = last.claim_to_wait_for(redelivery) {
             let key = slots.free_during(wait.outlast(claim)).await;
             let mut protection = protection.clone();
             let now = self.now();

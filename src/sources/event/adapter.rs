@@ -19,7 +19,7 @@ use crate::message::{Attempt, Delivery, Message, Source as _, SourceKind};
 use crate::protocol::fingerprint::{ChosenPart, Comparison, Fingerprint, Scheme};
 use crate::protocol::hash::sha256;
 use crate::protocol::retention::Retention;
-use crate::protocol::verdict::Retry;
+use crate::protocol::verdict::Redelivery;
 use crate::report::Report;
 use crate::sources::batch::{
     AROUND_THE_HANDLER, Adapter, Again, Circumstances, ErasedHandler, Lane, ReadyMessage,
@@ -264,15 +264,15 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
         event.map_or_default(|event| event.delivery.trace_context())
     }
 
-    fn retry(&self, record: &PendingEvent<B>) -> Retry {
+    fn redelivery(&self, record: &PendingEvent<B>) -> Redelivery {
         let Ok(event) = &record.event else {
-            return Retry::Invocation;
+            return Redelivery::Invocation;
         };
         match event.likely_source() {
-            None => Retry::Invocation,
-            Some(PipeSource::Queue) => Retry::Queue,
-            Some(_) if event.is_from_stream() => Retry::PipeFromStream,
-            Some(_) => Retry::Caller,
+            None => Redelivery::Invocation,
+            Some(PipeSource::Queue) => Redelivery::Queue,
+            Some(_) if event.is_from_stream() => Redelivery::PipeFromStream,
+            Some(_) => Redelivery::Caller,
         }
     }
 

@@ -21,7 +21,7 @@ use crate::message::{Attempt, Delivery, Message, SourceKind};
 use crate::protocol::fingerprint::{ChosenPart, Comparison, Fingerprint, ReadPayload};
 use crate::protocol::record_id::RecordKey;
 use crate::protocol::retention::Retention;
-use crate::protocol::verdict::Retry;
+use crate::protocol::verdict::Redelivery;
 use crate::runtime::panic;
 use crate::sources::batch::{
     Adapter, Again, ErasedHandler, ReadyMessage, ReadyOrSkipped, RecordMetadata, ReportFields,
@@ -204,8 +204,8 @@ impl<B: Send + 'static> Adapter for SqsAdapter<B> {
         self.has_producer_key()
     }
 
-    fn retry(&self, _: &SqsRecord) -> Retry {
-        Retry::Queue
+    fn redelivery(&self, _: &SqsRecord) -> Redelivery {
+        Redelivery::Queue
     }
 
     fn stable_id(delivery: &Delivery) -> Option<&str> {

@@ -27,7 +27,7 @@ use crate::protocol::fingerprint::{ChosenPart, Comparison, Fingerprint, Scheme};
 use crate::protocol::hash::sha256_hex;
 use crate::protocol::record_id::{RecordKey, present};
 use crate::protocol::retention::Retention;
-use crate::protocol::verdict::Retry;
+use crate::protocol::verdict::Redelivery;
 use crate::report::Report;
 use crate::runtime::panic;
 use crate::sources::batch::{
@@ -418,10 +418,10 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
         ((self.reader.share)(source), body.parking.clone())
     }
 
-    fn retry(&self, _: &KeyedRecord<B, S>) -> Retry {
+    fn redelivery(&self, _: &KeyedRecord<B, S>) -> Redelivery {
         match self.parking {
-            Some(_) => Retry::ShardWithParking,
-            None => Retry::Shard,
+            Some(_) => Redelivery::ShardWithParking,
+            None => Redelivery::Shard,
         }
     }
 

@@ -278,7 +278,7 @@ impl ParkingContext {
         mut ended: AttemptReport,
         circumstances: Circumstances<'_>,
     ) -> Report {
-        let is_to_park = |error: &Error| match error.verdict(circumstances.retry) {
+        let is_to_park = |error: &Error| match error.verdict(circumstances.redelivery) {
             Verdict::Park => true,
             Verdict::Block
             | Verdict::FailAlone

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::error::ErrorKind;
 use crate::message::Delivery;
-use crate::protocol::verdict::{Retry, Verdict};
+use crate::protocol::verdict::{Redelivery, Verdict};
 use crate::runtime::panic;
 use crate::sources::batch::MessageResult;
 use crate::sources::sqs::event::SqsBatch;
@@ -57,7 +57,7 @@ impl Undone {
     /// group have not waited for such a message.
     pub(super) fn can_never_succeed(&self) -> bool {
         let error = self.result.error.as_ref();
-        error.is_some_and(|error| match error.verdict(Retry::Queue) {
+        error.is_some_and(|error| match error.verdict(Redelivery::Queue) {
             Verdict::FailAlone => true,
             Verdict::Block | Verdict::Wait | Verdict::Skip | Verdict::Park | Verdict::Replay => {
                 false
