@@ -14,9 +14,9 @@ use super::walk::{Start, Walk};
 /// The most values to check. Each check decodes the whole text.
 const MAX_TRIES: usize = 16;
 
-/// One step of the path to a value.
+/// One segment of the path to a value.
 #[derive(Clone)]
-enum Step<'n> {
+enum PathSegment<'n> {
     /// The name of a member, as a slice of the text unless it has escapes.
     Member(Cow<'n, str>),
     Element(usize),
@@ -43,16 +43,16 @@ pub(super) fn find_fault_path<T: DeserializeOwned>(
     // serde stops at the first fault, so hiding a later member changes nothing. Hiding an earlier
     // member can cause another error, so the search runs backward.
     let path = suspects.into_iter().rev().find(|path| {
-        let mut names = path.iter().filter_map(|step| match step {
-            Step::Member(name) => Some(&**name),
-            Step::Element(_) => None,
+        let mut names = path.iter().filter_map(|segment| match segment {
+            PathSegment::Member(name) => Some(&**name),
+            PathSegment::Element(_) => None,
         });
         names.next_back().is_some_and(is_field)
     })?;
-    let segments = path.into_iter().map(|step| match step {
-        Step::Member(name) if is_field(&name) => name.into_owned(),
-        Step::Member(_) => "*".to_owned(),
-        Step::Element(index) => index.to_string(),
+    let segments = path.into_iter().map(|segment| match segment {
+        PathSegment::Member(name) if is_field(&name) => name.into_owned(),
+        PathSegment::Member(_) => "*".to_owned(),
+        PathSegment::Element(index) => index.to_string(),
     });
     Some(segments.collect())
 }
@@ -62,21 +62,21 @@ pub(super) fn find_fault_path<T: DeserializeOwned>(
 fn collect<'n>(
     walk: &mut Walk<'n>,
     complaint: &str,
-    path: &mut Vec<Step<'n>>,
-    suspects: &mut Vec<Vec<Step<'n>>>,
+    path: &mut Vec<PathSegment<'n>>,
+    suspects: &mut Vec<Vec<PathSegment<'n>>>,
 ) -> Result<(), serde_json::Error> {
     let start = walk.value()?;
     if suspects.len() < MAX_TRIES && is_quoted(&start, complaint) {
         suspects.push(path.clone());
     }
     for index in 0.. {
-        let step = match start {
-            Start::Array => walk.has_element().then_some(Step::Element(index)),
-            Start::Object => walk.name()?.map(Step::Member),
+        let segment = match start {
+            Start::Array => walk.has_element().then_some(PathSegment::Element(index)),
+            Start::Object => walk.name()?.map(PathSegment::Member),
             _ => None,
         };
-        let Some(step) = step else { break };
-        path.push(step);
+        let Some(segment) = segment else { break };
+        path.push(segment);
         collect(walk, complaint, path, suspects)?;
         path.pop();
     }

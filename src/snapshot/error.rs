@@ -13,10 +13,10 @@ const MORE: &str = "More: docs/contention.md#if-a-save-is-refused";
 /// the table and every cause, but none of the item's values.
 pub struct SnapshotError {
     table: String,
-    cause: Cause,
+    cause: ReadFailure,
 }
 
-pub(super) enum Cause {
+pub(super) enum ReadFailure {
     NoTable,
     InvalidKey(String),
     Request(StoreError),
@@ -33,7 +33,7 @@ pub(super) enum Cause {
 pub(super) struct Unreadable(pub(super) String);
 
 impl SnapshotError {
-    pub(super) fn new(table: &str, cause: Cause) -> Self {
+    pub(super) fn new(table: &str, cause: ReadFailure) -> Self {
         let table = table.to_owned();
         Self { table, cause }
     }
@@ -43,24 +43,26 @@ impl fmt::Display for SnapshotError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the item in the table {:?} can't be read: ", self.table)?;
         match &self.cause {
-            Cause::NoTable => f.write_str("the request names no table; set its table name"),
-            Cause::InvalidKey(fault) => f.write_str(fault),
-            Cause::Request(error) => Chain(error).fmt(f),
-            Cause::OtherKey(name) => write!(
+            ReadFailure::NoTable => f.write_str("the request names no table; set its table name"),
+            ReadFailure::InvalidKey(fault) => f.write_str(fault),
+            ReadFailure::Request(error) => Chain(error).fmt(f),
+            ReadFailure::OtherKey(name) => write!(
                 f,
                 "its attribute {name:?} is missing or differs from the key; pass the key of this item"
             ),
-            Cause::UnknownFields => f.write_str(
+            ReadFailure::UnknownFields => f.write_str(
                 "serde does not list the fields of your type, as with `flatten`, an enum or a \
                  `Value`, so the lock would not know what to compare. Name the attributes with \
                  `read_attributes` or `of_attributes`",
             ),
-            Cause::Unreadable(Unreadable(fault)) => write!(f, "it does not fit your type: {fault}"),
-            Cause::NamedUnreadable(Unreadable(fault)) => write!(
+            ReadFailure::Unreadable(Unreadable(fault)) => {
+                write!(f, "it does not fit your type: {fault}")
+            }
+            ReadFailure::NamedUnreadable(Unreadable(fault)) => write!(
                 f,
                 "its key and the attributes that you have named do not fit your type: {fault}"
             ),
-            Cause::Unserializable(error) => {
+            ReadFailure::Unserializable(error) => {
                 write!(f, "your type can't be serialized: {}", Chain(error))
             }
         }

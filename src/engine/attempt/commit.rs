@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use super::cause::Cause;
+use super::pending_failure::PendingFailure;
 use super::{Driver, errors, suspects};
 use crate::engine::group::CommitPermit;
 use crate::engine::requests::RequestOutcome;
@@ -286,7 +286,7 @@ impl Driver<'_> {
     /// out, which is safe: "not known" only tells the caller to try again with the same key.
     pub(super) fn commit_given_up(&mut self) {
         let error = match std::mem::take(&mut self.findings.cause) {
-            Cause::Commit { error, health } => {
+            PendingFailure::Commit { error, health } => {
                 self.findings.health.note(health);
                 if self.commit.write_sets.may_land() {
                     errors::not_known(self.machine.mode(), error)
@@ -294,7 +294,7 @@ impl Driver<'_> {
                     errors::store_failed("the commit failed, and nothing was written", error)
                 }
             }
-            Cause::Known(error) => error,
+            PendingFailure::Known(error) => error,
             _ => errors::no_time_to_commit(),
         };
         self.findings.cause.keep(error);

@@ -20,17 +20,17 @@
 //!
 //! A request that fails temporarily is retried with backoff within its time (`timing.rs`). If the
 //! attempt can't go on, it does not return at once, because a request whose reply was lost may have
-//! been applied. The driver keeps the error (`cause.rs`), and the attempt *settles*: it releases
-//! its claim or, if it has no claim, reads the record. The answer can show that the work is
-//! committed after all. Only then is the result built (`ending.rs`, `errors.rs`,
+//! been applied. The driver keeps the error (`pending_failure.rs`), and the attempt *settles*: it
+//! releases its claim or, if it has no claim, reads the record. The answer can show that the work
+//! is committed after all. Only then is the result built (`ending.rs`, `errors.rs`,
 //! `handler_errors.rs`).
 
-mod cause;
 mod commit;
 mod ending;
 pub(super) mod errors;
 pub(super) mod handler_errors;
 mod handling;
+mod pending_failure;
 mod record_requests;
 mod recorder;
 mod state;

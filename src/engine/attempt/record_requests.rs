@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use super::Driver;
-use super::cause::{LastRecord, Request};
+use super::pending_failure::{LastRecord, Request};
 use crate::engine::StoreHealth;
 use crate::engine::requests::RequestOutcome;
 use crate::error::RecordError;

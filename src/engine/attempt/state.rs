@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use super::cause::{Cause, LastRecord};
+use super::pending_failure::{LastRecord, PendingFailure};
 use super::recorder::Recorder;
 use super::write_sets::WriteSets;
 use crate::engine::deadlines::Deadlines;
@@ -85,7 +85,7 @@ pub(super) struct StepState<'e> {
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) last_record: LastRecord,
-    pub(super) cause: Cause,
+    pub(super) cause: PendingFailure,
     /// Set if the cause is a lost race.
     pub(super) lost_race: Option<Box<LostRace>>,
     /// Whether the current read has failed for another reason than a conflict or throttling. If the

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use super::lanes::Backlog;
 use super::limits::SendLimits;
 use super::pending::PendingMessage;
-use super::request::Reply;
+use super::request::QueueReply;
 use crate::sending::entries::CONCURRENCY;
 
 /// The most requests in flight to all queues together. Each needs a connection, and Lambda allows a
@@ -89,7 +89,7 @@ impl Queue {
     /// overtake a failed message.
     pub(super) fn on_reply(
         &mut self,
-        reply: &Reply,
+        reply: &QueueReply,
         limits: &SendLimits<'_>,
     ) -> Vec<PendingMessage> {
         self.requests -= 1;

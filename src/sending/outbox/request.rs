@@ -20,7 +20,7 @@ pub(super) const NO_ANSWER: &str = "no answer came in time";
 const MAX_SEND_TIME: Duration = Duration::from_secs(10);
 
 /// The result of a request to a queue, after all retries.
-pub(super) struct Reply {
+pub(super) struct QueueReply {
     /// All messages of the request, both accepted and failed.
     pub(super) messages: Vec<PendingMessage>,
     /// The messages that SQS has not confirmed, by their index in `messages` (O2).
@@ -39,7 +39,7 @@ pub(super) async fn send(
     url: &str,
     messages: Vec<PendingMessage>,
     limits: SendLimits<'_>,
-) -> Reply {
+) -> QueueReply {
     let began = limits.clock.now();
     let mut budget = limits.budget(limits.send_until).at_most(MAX_SEND_TIME);
     let all = |numbers: &[usize], reason: &str| -> Failures {
@@ -101,7 +101,7 @@ pub(super) async fn send(
             break;
         }
     }
-    Reply {
+    QueueReply {
         messages,
         failed,
         is_up,

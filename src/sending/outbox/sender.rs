@@ -15,9 +15,9 @@ use futures_util::stream::FuturesUnordered;
 
 use super::pending::PendingMessage;
 use super::queue::Queue;
-use super::request::{self, Reply};
+use super::request::{self, QueueReply};
 use super::sent_rows::SentRows;
-use super::table::{Failure, Removal, Removed, Table};
+use super::table::{Removal, Removed, Table, TableFailure};
 use crate::error::Error;
 use crate::runtime::clock::epoch_millis;
 use crate::sending::regions::Clients;
@@ -62,12 +62,12 @@ pub(super) struct Sender<'a> {
 enum Answer {
     Queue {
         url: String,
-        reply: Reply,
+        reply: QueueReply,
     },
     Table {
         removal: Removal,
         began: SystemTime,
-        result: Result<Removed, Failure>,
+        result: Result<Removed, TableFailure>,
     },
 }
 
@@ -201,7 +201,7 @@ impl<'a> Sender<'a> {
         }
     }
 
-    fn on_queue_reply(&mut self, url: &str, reply: Reply) {
+    fn on_queue_reply(&mut self, url: &str, reply: QueueReply) {
         self.sends -= 1;
         let limits = self.table.limits;
         let blocked = self.queue(url).on_reply(&reply, &limits);
@@ -227,7 +227,7 @@ impl<'a> Sender<'a> {
         &mut self,
         removal: &Removal,
         began: SystemTime,
-        result: Result<Removed, Failure>,
+        result: Result<Removed, TableFailure>,
     ) {
         self.slowest_removal = self.slowest_removal.max(self.table.limits.since(began));
         match result {

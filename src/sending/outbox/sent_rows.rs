@@ -25,7 +25,7 @@ const MIN_RETENTION_HOURS: u64 = 14;
 /// lists the requests that still have to start to remove those messages from the table.
 #[derive(Default)]
 pub(super) struct SentRows {
-    rows: HashMap<Arc<str>, Progress>,
+    rows: HashMap<Arc<str>, RowProgress>,
     /// The ids of partly sent rows, the oldest first. Their removal waits for their other messages,
     /// so that one write can remove them all.
     half_sent: VecDeque<Arc<str>>,
@@ -43,7 +43,7 @@ pub(super) struct SentRows {
 
 /// How far the messages of one row have been sent and removed.
 #[derive(Default)]
-struct Progress {
+struct RowProgress {
     due: u64,
     /// The positions in the row of the messages that the sender has not lined up for sending yet.
     untaken: BTreeSet<String>,
@@ -77,11 +77,11 @@ impl SentRows {
         // If two senders have each sent and removed a part of a row, the row stays in the table
         // without any messages. It only has to be deleted.
         let is_emptied = row.messages.is_empty() && !self.rows.contains_key(&id);
-        let progress = self.rows.entry(id.clone()).or_insert_with(|| Progress {
+        let progress = self.rows.entry(id.clone()).or_insert_with(|| RowProgress {
             due: row.due,
             untaken: row.messages.keys().cloned().collect(),
             unsent: row.messages.len(),
-            ..Progress::default()
+            ..RowProgress::default()
         });
         progress.is_read = true;
         let trace = Arc::new(row.trace);

@@ -73,7 +73,7 @@ pub(super) enum Removed {
 }
 
 /// Why a request to the table has failed.
-pub(super) struct Failure {
+pub(super) struct TableFailure {
     pub(super) reason: String,
     /// Whether the request ran out of time, as opposed to being rejected with a permanent error.
     pub(super) is_timeout: bool,
@@ -163,7 +163,7 @@ impl Table<'_> {
         Ok(())
     }
 
-    pub(super) async fn remove(&self, removal: &Removal) -> Result<Removed, Failure> {
+    pub(super) async fn remove(&self, removal: &Removal) -> Result<Removed, TableFailure> {
         let requests = match removal {
             Removal::Delete(rows) => self.delete(rows).await?,
             Removal::Shrink(row) => self.shrink(row).await?,
@@ -175,7 +175,7 @@ impl Table<'_> {
     }
 
     /// Deletes rows, and returns the number of requests that this took.
-    async fn delete(&self, rows: &[SentMessages]) -> Result<usize, Failure> {
+    async fn delete(&self, rows: &[SentMessages]) -> Result<usize, TableFailure> {
         let deletes = rows.iter().map(|sent| {
             let delete = DeleteRequest::builder().key("id", row_key(sent)).build();
             WriteRequest::builder()
@@ -207,7 +207,7 @@ impl Table<'_> {
                 _ => {}
             }
             if !budget.back_off().await {
-                return Err(Failure {
+                return Err(TableFailure {
                     reason: "DynamoDB leaves them unprocessed".to_owned(),
                     is_timeout: true,
                 });
@@ -219,7 +219,7 @@ impl Table<'_> {
     ///
     /// It removes them by position instead of writing the row again, because another sender may
     /// have removed other messages of the row in the meantime (O2).
-    async fn shrink(&self, sent: &SentMessages) -> Result<usize, Failure> {
+    async fn shrink(&self, sent: &SentMessages) -> Result<usize, TableFailure> {
         let mut request = self
             .client
             .update_item()
@@ -257,12 +257,12 @@ impl Table<'_> {
         &self,
         budget: &mut RetryBudget<'_>,
         mut send: impl FnMut() -> F,
-    ) -> Result<T, Failure>
+    ) -> Result<T, TableFailure>
     where
         E: ProvideErrorMetadata + StdError + Send + Sync + 'static,
         F: Future<Output = Result<T, SdkError<E>>>,
     {
-        let mut failure = Failure {
+        let mut failure = TableFailure {
             reason: NO_TIME.to_owned(),
             is_timeout: true,
         };

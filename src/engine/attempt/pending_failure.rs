@@ -3,7 +3,7 @@
 //!
 //! Suppose that a commit times out until no time is left to retry it. The attempt then releases its
 //! claim, and the answer may show that the commit was applied after all. So the driver keeps the
-//! timeout as a [`Cause`], and reports it only once the machine has ended the attempt as failed.
+//! timeout as a [`PendingFailure`], and reports it only once the machine has ended the attempt as failed.
 
 use std::mem::take;
 
@@ -19,7 +19,7 @@ use crate::store::{Failure, StoreError};
 
 /// The failure that an attempt reports, unless its work turns out to be done after all.
 #[derive(Default)]
-pub(super) enum Cause {
+pub(super) enum PendingFailure {
     #[default]
     None,
     /// A failure whose error is final.
@@ -60,7 +60,7 @@ pub(super) struct LastRecord {
     pub(super) outlives_message: bool,
 }
 
-impl Cause {
+impl PendingFailure {
     pub(super) fn keep(&mut self, error: Error) {
         *self = Self::Known(error);
     }
@@ -173,32 +173,32 @@ impl LastRecord {
 
 /// Turns the failure that the driver has kept into the attempt's error. If no failure was kept, the
 /// time ran out before the commit was sent.
-fn caused_by(cause: Cause) -> Error {
+fn caused_by(cause: PendingFailure) -> Error {
     match cause {
-        Cause::Known(error) => error,
+        PendingFailure::Known(error) => error,
         // A retry of the read has succeeded, so only the handler's failure is left.
-        Cause::OutcomeUnread(errors) => errors.0,
+        PendingFailure::OutcomeUnread(errors) => errors.0,
         // The claim kept conflicting with another transaction on the same record.
-        Cause::Request(Request::Claim, error) if error.failure() == Failure::Conflict => {
+        PendingFailure::Request(Request::Claim, error) if error.failure() == Failure::Conflict => {
             RecordError::Held { until: None }.into()
         }
-        Cause::Request(Request::Claim, error) => store_failed(
+        PendingFailure::Request(Request::Claim, error) => store_failed(
             "the key could not be claimed, and the work was not started",
             error,
         ),
-        Cause::Request(Request::Look, error) => store_failed(
+        PendingFailure::Request(Request::Look, error) => store_failed(
             "the record could not be read, and the work was not started",
             error,
         ),
-        Cause::Request(Request::ReadAfterRefusal, error) => Error::new(
+        PendingFailure::Request(Request::ReadAfterRefusal, error) => Error::new(
             ErrorKind::Unknown,
             "DynamoDB rejected the commit, and the record could not be read to see why",
         )
         .with_source(error),
-        Cause::Commit { error, .. } => {
+        PendingFailure::Commit { error, .. } => {
             store_failed("the commit failed, and nothing was written", error)
         }
-        Cause::None => no_time_to_commit(),
+        PendingFailure::None => no_time_to_commit(),
     }
 }
 
@@ -206,8 +206,8 @@ fn caused_by(cause: Cause) -> Error {
 ///
 /// The failure is kept as text, and not as the source. A wrapper such as `anyhow::Error` hides this
 /// error but not its source, which would then choose a client's reply, or fail a message permanently.
-fn outcome_unread(cause: Cause) -> Error {
-    let Cause::OutcomeUnread(errors) = cause else {
+fn outcome_unread(cause: PendingFailure) -> Error {
+    let PendingFailure::OutcomeUnread(errors) = cause else {
         return caused_by(cause);
     };
     let (failure, read) = *errors;
