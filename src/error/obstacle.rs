@@ -7,8 +7,8 @@ use super::{Cause, Error};
 #[derive(Clone, Copy)]
 pub(crate) struct Obstacle {
     pub(crate) kind: ObstacleKind,
-    /// Whether a `run` inside the handler has met the obstacle, and the handler has passed its error
-    /// on while the effect of no call was in doubt (S5).
+    /// Whether a `run` inside the handler has met the obstacle, and the handler has propagated its
+    /// error while the effect of no call was in doubt (S5).
     pub(crate) is_in_run: bool,
 }
 

@@ -26,9 +26,9 @@ use crate::transaction::row::Routes;
 const MIN_RETENTION: Duration = Duration::from_mins(16);
 
 /// The longest time that one redelivery can take. A shorter retention gets a warning, because the
-/// record could expire before the message comes back. SQS hides a message for up to 12 hours, and
-/// the invocation that gets it then may run for 90 minutes. Lambda retries an asynchronous event
-/// for 6 hours.
+/// record could expire before the message is redelivered. SQS hides a message for up to 12 hours,
+/// and the invocation that gets it then may run for 90 minutes. Lambda retries an asynchronous
+/// event for 6 hours.
 const ONE_REDELIVERY: Retention = Retention::hours(14);
 
 impl Idempotency {

@@ -12,8 +12,9 @@ use super::walk::{Start, Walk, visit};
 use super::{RAW_VALUE, content, decimal};
 
 /// Returns the value in its canonical form: members sorted by name, numbers as exact decimals, no
-/// white space, one way to escape. Two texts have the same form if and only if they mean the same.
-/// Numbers whose exponent exceeds 64 bits are the exception: they count as they are written.
+/// white space, one way to escape. Two JSON documents have the same form if and only if they mean
+/// the same. Numbers whose exponent exceeds 64 bits are the exception: they count as they are
+/// written.
 ///
 /// Members with the same name are all kept, in their order.
 pub(crate) fn canonical(text: &str) -> Result<String, serde_json::Error> {

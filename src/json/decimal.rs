@@ -25,7 +25,7 @@ pub(crate) fn decimal(text: &str) -> String {
     }
 }
 
-/// Compares the exact values of two numbers; `None` if a text is not a number.
+/// Compares the exact values of two numbers; `None` if a string is not a number.
 pub(crate) fn compare_numbers(one: &str, other: &str) -> Option<Ordering> {
     let one = Exact::parse(one)?;
     let other = Exact::parse(other)?;
@@ -38,7 +38,7 @@ pub(crate) fn compare_numbers(one: &str, other: &str) -> Option<Ordering> {
     })
 }
 
-/// Returns the exact sum of two numbers. Returns `None` if a text is not a number, or if the sum
+/// Returns the exact sum of two numbers. Returns `None` if a string is not a number, or if the sum
 /// needs more digits than 128 bits hold, which is at least 38.
 pub(crate) fn sum(one: &str, other: &str) -> Option<String> {
     let one = Exact::parse(one)?;

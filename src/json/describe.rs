@@ -3,7 +3,7 @@
 //! serde puts the offending value into its errors, and that value may be personal data. This module
 //! keeps only the parts of an error that are known to be safe, such as the expected type.
 
-/// The beginnings of serde's error texts that are safe to show. The rest of such a text may quote
+/// The beginnings of serde's error messages that are safe to show. The rest of one may quote
 /// the offending value, so only this beginning and the expected type are kept.
 const KINDS: [&str; 14] = [
     "invalid type: a JSON array",

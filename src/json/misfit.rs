@@ -12,8 +12,8 @@ use super::buffered::find_fault_path;
 use super::describe;
 use super::strict::{Notes, Strict};
 
-/// Describes why a text could not be decoded as `T`, for an error message. It gives the path and
-/// the Rust type of the member that does not fit, and what is wrong, but never a value.
+/// Describes why a JSON document could not be decoded as `T`, for an error message. It gives the
+/// path and the Rust type of the member that does not fit, and what is wrong, but never a value.
 pub(crate) fn describe_misfit<T: DeserializeOwned>(
     text: &str,
     error: &serde_json::Error,

@@ -50,7 +50,7 @@ pub(crate) fn is_null_option<T>(json: &str) -> bool {
     json == "null" && type_name::<T>().starts_with("core::option::Option<")
 }
 
-/// Returns a text for comparing JSON values that ignores the order of members and elements. A
+/// Returns a string for comparing JSON values that ignores the order of members and elements. A
 /// `HashSet` may write its elements in another order after it is read back.
 fn meaning(node: Node<'_>) -> String {
     let (mark, mut parts): (_, Vec<_>) = match node {

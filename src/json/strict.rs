@@ -2,7 +2,7 @@
 //!
 //! `serde` also fills a struct from an array, field by field in order. A message of another shape
 //! would then decode without an error. For example, the pointer of the SQS extended client is an
-//! array of two, which fits any struct of a text and a value. This module wraps `serde_json`'s
+//! array of two, which fits any struct of a string and a value. This module wraps `serde_json`'s
 //! deserializer and everything that it hands out, and rejects an array where a type asks for a
 //! struct.
 //!

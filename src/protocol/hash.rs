@@ -2,13 +2,13 @@
 
 use sha2::{Digest, Sha256};
 
-/// Returns the SHA-256 of one text, or of bytes, as `sha256sum` prints it.
+/// Returns the SHA-256 of one string, or of bytes, as `sha256sum` prints it.
 pub(crate) fn sha256(data: impl AsRef<[u8]>) -> String {
     hex::encode(Sha256::digest(data))
 }
 
-/// Returns the SHA-256 of a list of texts, in lower-case hexadecimal. The boundaries between the
-/// texts are part of the hash.
+/// Returns the SHA-256 of a list of strings, in lower-case hexadecimal. The boundaries between the
+/// strings are part of the hash.
 pub(crate) fn sha256_hex(parts: &[&str]) -> String {
     let mut hash = Sha256::new();
     for part in parts {

@@ -45,7 +45,7 @@ pub struct Record {
     pub steps: StepResults,
 }
 
-/// The results of steps as JSON text, by the names of the steps. A text that begins with `!` says
+/// The results of steps as JSON text, by the names of the steps. A string that begins with `!` says
 /// why a step that is done has no readable result.
 pub type StepResults = BTreeMap<String, String>;
 

@@ -100,8 +100,8 @@ fn reject_none_with(
     })
 }
 
-/// Returns whether a text stands for a missing id, which everything without an id would share. This
-/// is the one rule for the keys of all sources, and for the scopes of HTTP requests.
+/// Returns whether a string stands for a missing id, which everything without an id would share.
+/// This is the one rule for the keys of all sources, and for the scopes of HTTP requests.
 pub(crate) fn spells_none(id: &str) -> bool {
     NONE.contains(&id)
 }

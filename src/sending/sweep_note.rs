@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use crate::runtime::clock::epoch_millis;
 use crate::transaction::item::Item;
 
-/// How long senders go on without a first sweep. A new stack needs that time to start its
+/// How long senders continue without a first sweep. A new stack needs that time to start its
 /// schedule, and an upgrade to replace a relay that notes nothing.
 const GRACE: Duration = Duration::from_mins(15);
 
@@ -23,7 +23,7 @@ pub enum SweepNote {
     Swept(Duration),
     /// The last sweep began this long ago, which is more than a day.
     Stopped(Duration),
-    /// No relay has ever run, and senders go on for this much longer.
+    /// No relay has ever run, and senders continue for this much longer.
     Awaited(Duration),
     /// No relay has ever run, and transactions that send fail.
     Missing,

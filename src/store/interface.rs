@@ -87,8 +87,8 @@ pub trait Store: Send + Sync + 'static {
     }
 
     /// Returns the name or ARN of the idempotency table, if the store has one. The crate rejects a
-    /// DynamoDB stream of this table, because each record that it writes would come back as another
-    /// change.
+    /// DynamoDB stream of this table, because each record that it writes would be delivered as
+    /// another change.
     fn table(&self) -> Option<&str> {
         None
     }

@@ -151,7 +151,7 @@ fn has_hex_parts(text: &str, lengths: &[usize]) -> bool {
         && text.split('-').map(str::len).eq(lengths.iter().copied())
 }
 
-/// Calls the user's propagator, and logs a panic instead of passing it on.
+/// Calls the user's propagator, and logs a panic instead of propagating it.
 fn contained<T: Default>(call: impl FnOnce() -> T) -> T {
     catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|payload| {
         panic::drop_payload(payload);

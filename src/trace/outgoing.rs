@@ -11,7 +11,7 @@ const X_RAY_VARIABLE: &str = "_X_AMZN_TRACE_ID";
 
 impl TraceContext {
     /// Returns the context of the handler that has just run in the current span. If the user's
-    /// propagator supplies no X-Ray header, the `incoming` one of the message is passed on.
+    /// propagator supplies no X-Ray header, the `incoming` one of the message is propagated.
     pub(crate) fn outgoing(
         incoming: Option<&str>,
         propagator: Option<&dyn TracePropagator>,

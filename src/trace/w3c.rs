@@ -1,7 +1,7 @@
 //! Reads `traceparent` and `tracestate` by the rules of
 //! [W3C Trace Context](https://www.w3.org/TR/trace-context/).
 
-/// The length of `tracestate` that the specification asks every system to pass on.
+/// The length of `tracestate` that the specification asks every system to propagate.
 const MAX_TRACESTATE_BYTES: usize = 512;
 /// If a `tracestate` has to be cut, the entries that are longer than this are removed first.
 const LONG_ENTRY: usize = 128;
@@ -32,7 +32,7 @@ pub(super) fn traceparent(text: &str) -> Option<String> {
     Some(format!("00-{trace}-{parent}-{flags:02x}"))
 }
 
-/// Returns the `tracestate` to pass on, or `None` if it has a forbidden character or nothing is
+/// Returns the `tracestate` to propagate, or `None` if it has a forbidden character or nothing is
 /// left of it. If it is too long, it loses whole entries from the end, the long entries first.
 pub(super) fn tracestate(text: &str) -> Option<String> {
     if !text.bytes().all(|byte| matches!(byte, b'\t' | b' '..=b'~')) {

@@ -19,10 +19,10 @@
 //! consists of the handler's writes alone.
 //!
 //! A request that fails temporarily is retried with backoff within its time (`timing.rs`). If the
-//! attempt can't go on, it does not return at once, because a request whose reply was lost may have
-//! been applied. The driver keeps the error (`pending_failure.rs`), and the attempt *settles*: it
-//! releases its claim or, if it has no claim, reads the record. The answer can show that the work
-//! is committed after all. Only then is the result built (`ending.rs`, `errors.rs`,
+//! attempt can't continue, it does not return at once, because a request whose reply was lost may
+//! have been applied. The driver keeps the error (`pending_failure.rs`), and the attempt *settles*:
+//! it releases its claim or, if it has no claim, reads the record. The answer can show that the
+//! work is committed after all. Only then is the result built (`ending.rs`, `errors.rs`,
 //! `handler_errors.rs`).
 
 mod commit;

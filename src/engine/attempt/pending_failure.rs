@@ -65,7 +65,7 @@ impl PendingFailure {
         *self = Self::Known(error);
     }
 
-    /// Forgets the failure of a commit, because the attempt goes on with another request.
+    /// Forgets the failure of a commit, because the attempt continues with another request.
     pub(super) fn clear(&mut self) {
         *self = Self::None;
     }

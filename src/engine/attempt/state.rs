@@ -51,8 +51,8 @@ pub(super) struct ClaimState {
     /// down. A claim in a combined request never sets this flag, because this attempt can time out
     /// although DynamoDB has already answered that request.
     pub(super) is_unanswered: bool,
-    /// Whether the attempt gave up before its handler had run, and went on to release its claim or
-    /// read the record. This helps to decide whether the store counts as down.
+    /// Whether the attempt gave up before its handler had run, and then began to release its claim
+    /// or read the record. This helps to decide whether the store counts as down.
     pub(super) was_given_up: bool,
 }
 

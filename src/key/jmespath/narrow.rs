@@ -16,8 +16,8 @@ use crate::json::{Raw, without_bom};
 /// decode. The name contains spaces, so a user's expression can't call it.
 pub(super) const JSON_PARTS: &str = "parts of JSON";
 
-/// The most values that are decoded from a text of more than [`MAX_BODY_BYTES`]. They can take about
-/// 60 MB, and a packed body of 64 KB can hold millions.
+/// The most values that are decoded from a string of more than [`MAX_BODY_BYTES`]. They can take
+/// about 60 MB, and a packed body of 64 KB can hold millions.
 const MAX_VALUES: usize = 200_000;
 /// The largest message of SQS. Only an unpacked text is longer.
 const MAX_BODY_BYTES: usize = 1024 * 1024;

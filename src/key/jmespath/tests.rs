@@ -218,7 +218,7 @@ fn a_large_packed_array_can_be_indexed_but_not_read_whole() {
         assert_eq!(error.kind(), ErrorKind::InvalidKey);
         assert!(error.to_string().contains("200,000 values"), "{error}");
     }
-    // A text that SQS could carry without packing has no such limit.
+    // A body that SQS could carry without packing has no such limit.
     assert_eq!(key(".length(ids)", 200_000, 0).unwrap(), "200002");
 }
 

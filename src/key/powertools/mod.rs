@@ -161,7 +161,7 @@ impl Prefix {
     }
 }
 
-/// Returns whether a value has a scalar, at any depth, that is not `null`, blank, or a text for a
+/// Returns whether a value has a scalar, at any depth, that is not `null`, blank, or a string for a
 /// missing id.
 fn holds_id(value: &Node<'_>) -> bool {
     match value {

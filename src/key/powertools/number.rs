@@ -55,8 +55,8 @@ fn shortest(number: f64) -> Shortest {
         .split('e')
         .next()
         .map_or(0, |coefficient| coefficient.replace('.', "").len());
-    // Of two texts that are equally short and equally close, Rust takes the greater one. Python and
-    // JavaScript take the even one, as Rust does where the number of digits is given.
+    // Of two strings that are equally short and equally close, Rust takes the greater one. Python
+    // and JavaScript take the even one, as Rust does where the number of digits is given.
     let even = format!("{number:.*e}", digits.saturating_sub(1));
     let is_same = even.parse() == Ok(number);
     let written = if is_same { even } else { shortest };

@@ -17,7 +17,8 @@ pub(crate) use self::text::{RUN_PREFIX, STEPS_PREFIX, Scheme, Wrapper};
 use crate::json;
 
 impl Fingerprint {
-    /// Makes the fingerprint of JSON text: two texts that mean the same have the same fingerprint.
+    /// Makes the fingerprint of JSON text: two documents that mean the same have the same
+    /// fingerprint.
     pub(crate) fn from_json(scheme: Scheme<'_>, text: &str) -> Result<Self, serde_json::Error> {
         Ok(scheme.fingerprint(&["json", &json::canonical(text)?]))
     }

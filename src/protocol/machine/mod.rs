@@ -107,8 +107,8 @@ impl Machine {
     }
 
     /// Decides what follows the answer to saving a step's result, while the handler runs. After
-    /// [`Next::Handle`] or [`Next::Wait`] the handler goes on. Before any other action, the engine
-    /// cancels the handler.
+    /// [`Next::Handle`] or [`Next::Wait`] the handler continues. Before any other action, the
+    /// engine cancels the handler.
     pub fn on_step(&mut self, reply: StepReply) -> Next {
         match reply {
             StepReply::Recorded { is_held: true } => Next::Handle,

@@ -179,7 +179,7 @@ pub enum Handled {
     /// The handler returned a transaction to commit.
     Ready,
     /// The handler returned a transaction that must not be committed because of a step. For
-    /// example, the crate has blocked a step, or the handler went on without a step's result.
+    /// example, the crate has blocked a step, or the handler continued without a step's result.
     StepOpen,
     /// The handler failed or ran out of time.
     Failed,

@@ -23,11 +23,11 @@ use crate::runtime::mutex::locked;
 use crate::sending::entries::reason;
 use crate::sending::sweep_note::SweepNote;
 
-/// How long a process goes on without another check after it has seen a sweep.
+/// How long a process continues without another check after it has seen a sweep.
 const AFTER_A_SWEEP: Duration = Duration::from_hours(1);
 
-/// How long a process goes on without another check after a check has failed. If the table does not
-/// answer, each commit would otherwise wait for a check of its own.
+/// How long a process continues without another check after a check has failed. If the table does
+/// not answer, each commit would otherwise wait for a check of its own.
 const AFTER_A_FAILURE: Duration = Duration::from_mins(1);
 
 const MANUAL: &str = "More: docs/outbox.md#if-no-relay-runs";

@@ -246,8 +246,8 @@ impl<'a> Sender<'a> {
         }
     }
 
-    /// Returns a text that lists each queue for which a message has failed, with the reason of its
-    /// first failure. Returns `None` if no queue has such a failure.
+    /// Returns a string that lists each queue for which a message has failed, with the reason of
+    /// its first failure. Returns `None` if no queue has such a failure.
     pub(super) fn reasons(&self) -> Option<String> {
         let mut reasons = self
             .queues

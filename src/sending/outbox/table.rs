@@ -133,8 +133,8 @@ impl Table<'_> {
         }
     }
 
-    /// Notes that a relay runs now (O7). Fails if DynamoDB rejects that for good, because senders would
-    /// stop. A timeout is only logged, since the next sweep tries again.
+    /// Notes that a relay runs now (O7). Fails if DynamoDB rejects that permanently, because
+    /// senders would stop. A timeout is only logged, since the next sweep tries again.
     pub(super) async fn note_sweep(self) -> Result<(), Error> {
         let now = epoch_millis(self.limits.clock.now());
         let request = self

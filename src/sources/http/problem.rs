@@ -66,7 +66,7 @@ fn reply_in(error: &Error) -> Option<Reply> {
         return None;
     }
     match error.nested() {
-        // The handler has passed on the error of a `run`, whose closure may have returned a reply.
+        // The handler has propagated the error of a `run`, whose closure may have returned a reply.
         Some(run_error) => reply_in(run_error),
         None => error.source()?.downcast_ref().cloned(),
     }

@@ -34,9 +34,9 @@ pub(super) fn log_if_call_is_left(error: &Error, sent: StatusCode) {
     }
 }
 
-/// Returns the status with which the handler, or a `run` whose error it has passed on, has rejected
-/// the request without reaching a step of an earlier attempt. A 409 or a 429 is no rejection,
-/// because it asks the client to come back later.
+/// Returns the status with which the handler, or a `run` whose error it has propagated, has
+/// rejected the request without reaching a step of an earlier attempt. A 409 or a 429 is no
+/// rejection, because it asks the client to retry later.
 fn rejection_before_a_step(error: &Error) -> Option<StatusCode> {
     let errors = || successors(Some(error), |&error| error.nested());
     let status = errors().last()?.source()?.downcast_ref::<Reply>()?.status();

@@ -85,7 +85,7 @@ impl SqsBatch {
     fn is_standard(&self) -> bool {
         let is_foreign =
             |first: &RawBuf| SqsRecord::read(0, first.as_raw()).foreign_source.is_some();
-        // `Delivery::is_fifo` looks for these two texts. JSON needs no escapes for them, so a
+        // `Delivery::is_fifo` looks for these two strings. JSON needs no escapes for them, so a
         // search of the raw text finds them.
         let signs = [".fifo", "\"SequenceNumber\""].map(memmem::Finder::new);
         let mut texts = self.records.iter().map(|raw| raw.as_raw().get().as_bytes());

@@ -1,4 +1,4 @@
-//! Processes batches of SQS messages, and tells Lambda which messages have to come back.
+//! Processes batches of SQS messages, and tells Lambda which messages must be redelivered.
 //!
 //! One message takes this way from the event to the response:
 //!
@@ -13,7 +13,7 @@
 //!    processor calls `SqsAdapter::prepare` (`adapter.rs`) to remove the envelope, decode the body
 //!    and find the key. The engine then claims the key, runs the handler through
 //!    `SqsAdapter::call_handler`, and commits. The processor notes the message's id if the message
-//!    has to come back.
+//!    must be redelivered.
 //! 5. After the last message, `Processor::end` returns those ids. If the user has set `SqsRetries`,
 //!    `retry/` now moves permanent failures to the dead-letter queue, and sets the delays of the
 //!    other failures.

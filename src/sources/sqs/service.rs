@@ -389,7 +389,7 @@ impl<B> SqsService<B> {
     /// # use lambda_idempotency::{Delivery, HandlerError, Idempotency, Message};
     /// # async fn handle(_: Message<serde_json::Value>) -> Result<(), HandlerError> { Ok(()) }
     /// # fn wrap(idempotency: Idempotency) {
-    /// // A skipped message is gone, so decide by its fields and not by a text somewhere in the body.
+    /// // A skipped message is gone, so decide by its fields and not by a string somewhere in the body.
     /// let is_test_event = |delivery: &Delivery| {
     ///     let body: Result<serde_json::Value, _> = serde_json::from_str(delivery.body());
     ///     body.is_ok_and(|body| body["Event"] == "s3:TestEvent")

@@ -24,7 +24,7 @@ pub(super) struct StreamRecord<S> {
     pub(super) parts: Option<usize>,
 }
 
-/// The first error that was found in a record. Parsing goes on after it, so that the record can
+/// The first error that was found in a record. Parsing continues after it, so that the record can
 /// still be reported and parked.
 #[derive(Default)]
 pub(super) struct Fault(Option<Error>);

@@ -40,8 +40,8 @@ pub(super) struct RequestContext<'a> {
     pub(super) connecting: Option<&'a Connecting>,
 }
 
-/// Returns the error for a failed request, with its kind of [`Failure`] and a text that is safe to
-/// log, because it shows no values of items.
+/// Returns the error for a failed request, with its kind of [`Failure`] and a message that is safe
+/// to log, because it shows no values of items.
 pub(super) fn store_error<E>(
     context: &RequestContext<'_>,
     error: SdkError<E, HttpResponse>,

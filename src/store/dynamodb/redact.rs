@@ -119,8 +119,8 @@ pub(super) fn describe(code: &str, message: Option<&str>, may_be_record_key: boo
     }
 }
 
-/// Returns a text up to its first quotation mark, bracket or line break. For example, the message
-/// about a wrong signature goes on to quote the request, with the session token.
+/// Returns a string up to its first quotation mark, bracket or line break. For example, the message
+/// about a wrong signature also quotes the request, with the session token.
 pub(super) fn before_quotation(text: &str) -> String {
     match text.split_once(['"', '\'', '`', '[', '{', '\n', '\r']) {
         Some((before, _)) => format!("{} …", before.trim_end()),

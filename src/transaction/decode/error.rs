@@ -23,8 +23,8 @@ fn rejects_bytes(error: &str) -> bool {
 
 thread_local! {
     /// The texts of the errors that were created during decoding. An untagged enum or a flattened
-    /// `Option` discards a field's error and goes on, so this list is the only way to notice that a
-    /// value was lost.
+    /// `Option` discards a field's error and continues, so this list is the only way to notice that
+    /// a value was lost.
     static ERROR_TEXTS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 

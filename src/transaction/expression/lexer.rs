@@ -175,8 +175,8 @@ impl<'a> Iterator for Lexer<'a> {
     }
 }
 
-/// Splits a text after its leading letters, digits and underscores. Letters of any alphabet count,
-/// because `Update` replaces a name such as `größe` with a placeholder.
+/// Splits a string after its leading letters, digits and underscores. Letters of any alphabet
+/// count, because `Update` replaces a name such as `größe` with a placeholder.
 fn split_word(text: &str) -> (&str, &str) {
     let end = text.find(|c: char| !c.is_alphanumeric() && c != '_');
     text.split_at(end.unwrap_or(text.len()))

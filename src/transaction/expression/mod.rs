@@ -1,6 +1,6 @@
 //! DynamoDB's expression language: conditions and update expressions.
 //!
-//! `lexer` splits a text into tokens, and `parser` builds a `tree` that borrows from the text. The
+//! `lexer` splits a string into tokens, and `parser` builds a `tree` that borrows from it. The
 //! checks read only that tree, so spaces and parentheses make no difference to them. `operands`
 //! checks the types of the values in any write. The stricter rules for an `Update` are in `update`,
 //! and `failed_condition` judges a condition that DynamoDB has found to be false.

@@ -1,4 +1,4 @@
-//! Why a text is not an expression, and what to write instead.
+//! Why a string is not an expression, and what to write instead.
 
 use std::fmt;
 

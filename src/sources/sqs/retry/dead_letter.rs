@@ -290,8 +290,8 @@ fn copy(attribute: &Attribute) -> Option<MessageAttributeValue> {
     }
 }
 
-/// Makes a text fit for a message attribute: removes the characters that SQS rejects, and cuts the
-/// text to `MAX_REASON_CHARS` characters.
+/// Makes a string fit for a message attribute: removes the characters that SQS rejects, and cuts
+/// the text to `MAX_REASON_CHARS` characters.
 fn sendable(text: &str) -> String {
     text.chars()
         .filter(|character| is_sqs_character(*character))

@@ -1,5 +1,5 @@
-//! Computes the delay after which each failed message comes back: the handler's `retry_after`, the
-//! end of another attempt's lease, or the backoff.
+//! Computes the delay after which SQS redelivers each failed message: the handler's `retry_after`,
+//! the end of another attempt's lease, or the backoff.
 //!
 //! SQS rejects a delay that ends more than 12 hours after the receive, and the event does not say
 //! when that receive was. So each delay is limited by an estimate. If SQS rejects it anyway, a
@@ -36,7 +36,7 @@ pub(super) struct Backoff {
     pub(super) longest: Duration,
 }
 
-/// A message and the time after which it comes back.
+/// A message and the time after which SQS redelivers it.
 pub(super) struct Delay<'u> {
     pub(super) delivery: &'u Delivery,
     pub(super) seconds: i32,
@@ -44,8 +44,8 @@ pub(super) struct Delay<'u> {
     pub(super) shorter: Option<i32>,
 }
 
-/// Computes after how long each unfinished message should come back. Messages that keep the queue's
-/// visibility timeout, or were moved to the dead-letter queue, are left out.
+/// Computes after how long SQS should redeliver each unfinished message. Messages that keep the
+/// queue's visibility timeout, or were moved to the dead-letter queue, are left out.
 ///
 /// A message that did not start because an earlier message of its FIFO group failed gets the delay
 /// of that message. SQS holds the group back until all its messages are visible.
@@ -144,7 +144,7 @@ fn max_delay(delivery: &Delivery, not_before: SystemTime, now: SystemTime) -> Du
     Duration::from_secs(longest.as_secs())
 }
 
-/// Rounds up to whole seconds, so that a message does not come back just before a lease ends.
+/// Rounds up to whole seconds, so that a message is not redelivered just before a lease ends.
 fn whole_seconds(delay: Duration) -> i32 {
     let seconds = delay.as_secs() + u64::from(delay.subsec_nanos() > 0);
     let max_seconds = MAX_HIDDEN_TIME.as_secs();

@@ -173,7 +173,7 @@ impl RetryControl<'_> {
     ) -> BTreeSet<usize> {
         let mut moved = BTreeSet::new();
         let mut undone = Undone::all(&self.batch, results, failures);
-        // If a failed message has no id, the invocation fails and the whole batch comes back. A
+        // If a failed message has no id, the invocation fails and the whole batch is redelivered. A
         // moved message would then be in both queues, so nothing is done.
         let is_reported_by_id = failures.values().all(Option::is_some);
         if !undone.is_empty() && is_reported_by_id {

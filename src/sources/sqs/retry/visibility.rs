@@ -1,4 +1,4 @@
-//! Sets the visibility timeouts of failed messages, so that each comes back after its delay.
+//! Sets the visibility timeouts of failed messages, so that SQS redelivers each after its delay.
 //!
 //! If SQS rejects a delay as too long, a shorter one is sent.
 

@@ -1,10 +1,10 @@
 //! Processes the messages that one poll has received, and deletes those that are done.
 //!
 //! The messages of a FIFO message group run one after another, so together they can take longer
-//! than the worker's timeout. Each message that came back unstarted would lose a receive. So a
-//! batch runs in *rounds*. A round is like an invocation, with the whole timeout, but it starts
-//! messages only at its beginning. The other messages stay hidden, and wait for the next round.
-//! If there is no time for that round, the worker *hands them back* to the queue.
+//! than the worker's timeout. Each message that was redelivered unstarted would lose a receive. So
+//! a batch runs in *rounds*. A round is like an invocation, with the whole timeout, but it starts
+//! messages only at its beginning. The other messages stay hidden, and wait for the next round. If
+//! there is no time for that round, the worker *hands them back* to the queue.
 
 use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
@@ -61,7 +61,7 @@ struct Batch {
 }
 
 impl<B: Send + 'static> Batches<B> {
-    /// Processes a batch that has just been received. Fails only if the worker can't go on.
+    /// Processes a batch that has just been received. Fails only if the worker can't continue.
     pub(super) async fn process(&self, messages: Vec<Message>) -> Result<Ended, Error> {
         let queue = &self.queue;
         let now = queue.clock.now();

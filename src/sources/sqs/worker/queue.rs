@@ -145,8 +145,8 @@ impl Queue {
         Ok(answer.messages.unwrap_or_default())
     }
 
-    /// Deletes messages that are done. A message that stays comes back as a duplicate, so only a
-    /// fatal error is returned.
+    /// Deletes messages that are done. A message that stays is redelivered as a duplicate, so only
+    /// a fatal error is returned.
     pub(super) async fn delete(
         &self,
         messages: &[Message],
