@@ -545,3 +545,72 @@ fn no_fingerprint(error: serde_json::Error) -> Error {
     )
     .with_source(json::describe(&error))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use super::*;
+    use crate::store::{
+        ClaimAnswer, ClaimRequest, CommitAnswer, CommitRequest, RecordView, ReleaseAnswer,
+        ReleaseRequest, Store, StoreError,
+    };
+
+    /// Preparing a key sends no request.
+    struct SilentStore;
+
+    impl Store for SilentStore {
+        async fn claim(&self, _: &ClaimRequest) -> ClaimAnswer {
+            pending().await
+        }
+
+        async fn commit(&self, _: &CommitRequest) -> CommitAnswer {
+            pending().await
+        }
+
+        async fn release(&self, _: &ReleaseRequest) -> ReleaseAnswer {
+            pending().await
+        }
+
+        async fn read(&self, _: &str) -> Result<RecordView, StoreError> {
+            pending().await
+        }
+    }
+
+    /// Returns the fingerprints that a `run` with steps stores under a key of its own, under the key
+    /// of a message, and under a redrive key.
+    fn stored_fingerprints(payload: &impl Serialize) -> [Option<String>; 3] {
+        let builder = Idempotency::builder(SilentStore).consumer("payments");
+        let idempotency = builder.strict_steps().build().unwrap();
+        let keys = [
+            CallKey::from("o-1"),
+            CallKey::of_message("o-1"),
+            CallKey::from("o-1#redrive"),
+        ];
+        keys.map(|key| {
+            let key = prepare_run_key(key, payload, &idempotency.shared).unwrap();
+            let KeyOrUnprotected::Key { fingerprints, .. } = key.subject else {
+                panic!("a `run` always has a key");
+            };
+            let stored = fingerprints.to_store;
+            stored.map(|fingerprint| fingerprint.as_str().to_owned())
+        })
+    }
+
+    /// `type_name` recognizes the unit type, and its output may change with the compiler.
+    #[test]
+    fn a_unit_is_no_payload_behind_any_number_of_references() {
+        let fixed = Some("steps:none".to_owned());
+        let expected = [None, fixed.clone(), fixed];
+        assert_eq!(stored_fingerprints(&()), expected);
+        assert_eq!(stored_fingerprints(&&()), expected);
+    }
+
+    #[test]
+    fn none_is_a_payload_although_its_json_is_that_of_a_unit() {
+        let expected = "1:call:a534e16a00271d9f84e9ecea5f0aab0ea52d02916f3e1af4839b45f516405638";
+        for stored in stored_fingerprints(&None::<u8>) {
+            assert_eq!(stored.as_deref(), Some(expected));
+        }
+    }
+}
