@@ -1,5 +1,5 @@
-//! Fails a message whose key a stream has parked. Parking sets a failed stream record aside and completes
-//! its key, although the work is not done.
+//! Fails a message whose key a stream has parked. Parking sets a failed stream record aside and
+//! completes its key, although the work is not done.
 
 use super::parked::ParkedMark;
 use crate::error::{Error, RecordError};

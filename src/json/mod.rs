@@ -1,6 +1,6 @@
 //! Reads JSON text without losing digits, for keys, fingerprints and message bodies. This module
 //! looks up JSON pointers, keeps numbers as exact decimals, and gives equivalent texts one
-//! canonical form. Its decoder also rejects to fill a struct from an array, which serde allows.
+//! canonical form. Its decoder also rejects an array in place of a struct, which serde allows.
 //!
 //! `serde_json::Value` would round numbers to 64 bits, and its exact mode is a feature that changes
 //! the whole application. Values therefore stay raw text until they are needed.

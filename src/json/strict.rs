@@ -1,4 +1,4 @@
-//! JSON decoding that rejects to fill a struct from an array.
+//! JSON decoding that rejects an array in place of a struct.
 //!
 //! `serde` also fills a struct from an array, field by field in order. A message of another shape
 //! would then decode without an error. For example, the pointer of the SQS extended client is an

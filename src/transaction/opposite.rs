@@ -75,8 +75,8 @@ fn parenthesized(condition: &str) -> String {
 }
 
 /// Returns the opposite of the condition of `failed`, and adds its placeholders to `names` and
-/// `values`, which belong to the expressions `own`. It adds no others, because DynamoDB rejects an unused
-/// placeholder.
+/// `values`, which belong to the expressions `own`. It adds no others, because DynamoDB rejects an
+/// unused placeholder.
 fn negate(
     failed: Expressions<'_>,
     own: Expressions<'_>,

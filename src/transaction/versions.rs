@@ -86,7 +86,8 @@ pub(super) fn are_ordered(ours: &AttributeValue, stored: &AttributeValue) -> boo
 /// number in which they differ. Returns `None` if none of these applies.
 fn by_meaning(one: &str, other: &str) -> Option<Ordering> {
     match (Digits::parse(one), Digits::parse(other)) {
-        // Fractions sort rightly by their bytes, so only the digits before the point can sort wrongly.
+        // Fractions sort rightly by their bytes, so only the digits before the point can sort
+        // wrongly.
         (Some(one), Some(other)) if one.may_be_decimal() && other.may_be_decimal() => {
             Some(one.numbers().next().cmp(&other.numbers().next()))
         }

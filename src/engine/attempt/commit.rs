@@ -219,8 +219,8 @@ impl Driver<'_> {
     }
 
     /// Tells the machine that a condition of the handler's writes has failed, and whether an
-    /// alternative applies. Returns the next action. `failed`, `suspects` and `overtaken` have indexes
-    /// into `request.writes`.
+    /// alternative applies. Returns the next action. `failed`, `suspects` and `overtaken` have
+    /// indexes into `request.writes`.
     fn condition_failed(
         &mut self,
         request: &CommitRequest,

@@ -299,8 +299,8 @@ impl Driver<'_> {
     }
 
     /// Reduces a record that the store has returned to the facts on which the machine decides, and
-    /// keeps what the attempt's result needs. `classify` tells what the record means for the request,
-    /// which can also be that an earlier copy of the request has succeeded.
+    /// keeps what the attempt's result needs. `classify` tells what the record means for the
+    /// request, which can also be that an earlier copy of the request has succeeded.
     pub(super) fn observe(
         &mut self,
         view: RecordView,

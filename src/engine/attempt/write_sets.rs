@@ -19,7 +19,8 @@ use crate::transaction::{Prepared, Write};
 /// How often one attempt may start its chain again (G6).
 pub(super) const MAX_RESTARTS: u8 = 10;
 
-/// The write set that is tried now, those whose conditions have failed, and the alternatives that are left.
+/// The write set that is tried now, those whose conditions have failed, and the alternatives that
+/// are left.
 #[derive(Default)]
 pub(super) struct WriteSets {
     /// The next write set to try, with its own alternatives.

@@ -1,10 +1,10 @@
 //! Collects the rows that an invocation commits, so that they are sent together.
 //!
 //! A handler may call `Idempotency::run` many times, and each `run` can commit a row. Instead of
-//! waiting for SQS in each `run`, the crate collects the rows in `Rows` and sends them at the end of
-//! the batch. It also estimates how long that will take, so that the batch can stop in time. A `run`
-//! outside of any handler sends its own rows, and `SkippedQueues` keeps the next `run` calls of the
-//! invocation from waiting for a queue that was slow.
+//! waiting for SQS in each `run`, the crate collects the rows in `Rows` and sends them at the end
+//! of the batch. It also estimates how long that will take, so that the batch can stop in time. A
+//! `run` outside of any handler sends its own rows, and `SkippedQueues` keeps the next `run` calls
+//! of the invocation from waiting for a queue that was slow.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};

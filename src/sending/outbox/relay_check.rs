@@ -45,8 +45,8 @@ pub(super) struct SweepWatch {
 struct Known {
     /// Until when transactions may send without another check.
     good_until: Option<SystemTime>,
-    /// The number of rejections so far. If it grows while an attempt waits for its turn, that rejection
-    /// is the attempt's answer, too.
+    /// The number of rejections so far. If it grows while an attempt waits for its turn, that
+    /// rejection is the attempt's answer, too.
     rejections: u64,
 }
 

@@ -67,8 +67,8 @@ impl Compared<'_> {
 }
 
 impl<'a> FalseCondition<'a> {
-    /// Returns a suspect condition if a comparison of two numbers has failed only because one or both are held
-    /// as strings.
+    /// Returns a suspect condition if a comparison of two numbers has failed only because one or
+    /// both are held as strings.
     pub(super) fn suspect_amount(&self) -> Option<SuspectCondition> {
         let mut mistakes = self.compared().filter(Compared::fails_as_text);
         mistakes
@@ -76,8 +76,8 @@ impl<'a> FalseCondition<'a> {
             .then_some(SuspectCondition::AmountAsText)
     }
 
-    /// Returns a suspect condition if `<`, `>` or `BETWEEN` has met two values that it can't order as they are
-    /// meant, such as a number and a timestamp.
+    /// Returns a suspect condition if `<`, `>` or `BETWEEN` has met two values that it can't order
+    /// as they are meant, such as a number and a timestamp.
     pub(super) fn suspect_order(&self) -> Option<SuspectCondition> {
         let orderings = self
             .compared()

@@ -15,7 +15,8 @@ pub(super) enum QueueError {
     Fatal(Error),
     Temporary {
         reason: String,
-        /// Whether SQS has rejected this very request. Otherwise the same request may succeed later.
+        /// Whether SQS has rejected this very request. Otherwise the same request may succeed
+        /// later.
         is_rejection: bool,
     },
 }
