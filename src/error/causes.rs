@@ -1,9 +1,10 @@
 //! Formats the causes of an error in one line. Values that serde and the AWS SDK quote are left
-//! out, because they may be personal data. A text that is too long for a log is cut.
+//! out, because they may be personal data. A message that is too long for a log is cut.
 
 use std::borrow::Cow;
 use std::error::Error as StdError;
 use std::fmt::{self, Write as _};
+use std::iter::successors;
 
 use super::{Error, TransactionError};
 
@@ -22,7 +23,7 @@ const SERDE_DYNAMO_PHRASE: &str = "Failed to parse '";
 /// own advice, which can be longer than the 1,000 characters that a dead letter holds.
 const MAX_LOGGED_CHARS: usize = 4_000;
 
-/// Cuts a text that may come from user code, before it is logged. A handler's error can quote a
+/// Cuts a string that may come from user code, before it is logged. A handler's error can quote a
 /// whole response of several megabytes, and each retry would log it again.
 pub(crate) fn cut_for_log(text: &str) -> Cow<'_, str> {
     let end = text.char_indices().nth(MAX_LOGGED_CHARS);
@@ -39,7 +40,7 @@ impl fmt::Display for Chain<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let written = redacted_text(self.0);
         f.write_str(&written)?;
-        write_causes(f, written, next_cause(self.0))
+        write_causes(f, &written, &cause_texts(next_cause(self.0)))
     }
 }
 
@@ -56,22 +57,25 @@ pub(crate) fn without_request(error: &(dyn StdError + 'static)) -> String {
     }
 }
 
-/// Writes `next` and each of its sources. `written` is the text that was written just before. A
-/// cause is skipped if the preceding text already ends with it, because many errors include their
-/// cause.
-pub(super) fn write_causes(
+/// Formats `first` and each of its sources.
+pub(super) fn cause_texts(first: Option<&(dyn StdError + 'static)>) -> Vec<String> {
+    let causes = successors(first, |&cause| next_cause(cause));
+    causes.map(redacted_text).collect()
+}
+
+/// Writes each of `causes`. `written` is the text that was written just before. A cause is skipped if
+/// the preceding text already ends with it, because many errors include their cause.
+pub(super) fn write_causes<'t>(
     f: &mut fmt::Formatter<'_>,
-    mut written: String,
-    mut next: Option<&(dyn StdError + 'static)>,
+    mut written: &'t str,
+    causes: &'t [String],
 ) -> fmt::Result {
-    while let Some(error) = next {
-        let text = redacted_text(error);
+    for text in causes {
         let repeats = written == text || written.ends_with(&format!(": {text}"));
         if !text.is_empty() && !repeats {
             write!(f, ": {text}")?;
             written = text;
         }
-        next = next_cause(error);
     }
     Ok(())
 }
@@ -87,7 +91,7 @@ fn next_cause<'e>(error: &'e (dyn StdError + 'static)) -> Option<&'e (dyn StdErr
 
 /// Formats an error without the values that serde quotes. Unlike `to_string`, this does not panic
 /// if a user's `Display` returns an error.
-fn redacted_text(error: &dyn StdError) -> String {
+fn redacted_text(error: &(dyn StdError + 'static)) -> String {
     let mut text = String::new();
     if write!(text, "{error}").is_err() {
         text += "(its text can't be formatted)";

@@ -5,7 +5,7 @@ use std::fmt;
 use super::ErrorKind;
 
 /// The start of the error for a failed handler. `SqsRetries` stores that error in the attribute
-/// `FailureReason` of a dead letter, and the command recognizes the dead letters of stored format 1 by
+/// `FailureReason` of a dead letter, and the CLI recognizes the dead letters of stored format 1 by
 /// these words.
 pub const HANDLER_FAILED: &str = "the handler failed";
 
@@ -20,11 +20,11 @@ pub(crate) enum Unsettled {
     /// These steps have no result, and this attempt has created at least one of them.
     OpenSteps { names: String },
     /// The handler has not reached the steps of an earlier attempt.
-    SkippedSteps { refusal: String },
+    SkippedSteps { error: String },
     /// A step or a `run` has failed with a temporary error.
     FailedCall,
-    /// The crate has refused a step for a temporary reason.
-    RefusedStep,
+    /// The crate has blocked a step for a temporary reason.
+    BlockedStep,
 }
 
 impl HandlerFailure {
@@ -48,8 +48,8 @@ impl fmt::Display for HandlerFailure {
                  this case: await each step, with `join!` instead of `try_join!`, and put a timeout \
                  inside the step)"
             ),
-            Some(Unsettled::SkippedSteps { refusal }) if self.is_permanent => {
-                write!(f, "{RETRIED} {refusal}")
+            Some(Unsettled::SkippedSteps { error }) if self.is_permanent => {
+                write!(f, "{RETRIED} {error}")
             }
             Some(Unsettled::FailedCall) if self.is_permanent => write!(
                 f,

@@ -1,4 +1,4 @@
-//! The errors of messages, calls, configurations and transactions.
+//! The errors of messages, `run`s, configurations and transactions.
 //!
 //! An [`Error`] holds a value that says what has happened, and makes its text only when it is displayed.
 //! Each area whose errors decide an outcome has an enum, which stands in one file with its texts.
@@ -20,8 +20,8 @@ use std::iter::successors;
 use std::time::Duration;
 use std::time::SystemTime;
 
-use self::causes::write_causes;
 pub(crate) use self::causes::{Chain, cut_for_log, without_request, without_value};
+use self::causes::{cause_texts, write_causes};
 pub use self::condition::SuspectCondition;
 pub(crate) use self::condition::{ConditionError, Remedies, SuspectWrite};
 pub use self::handler::HANDLER_FAILED;
@@ -32,7 +32,7 @@ pub(crate) use self::obstacle::{Obstacle, ObstacleKind};
 pub(crate) use self::record::ENDS_COMPARISON;
 pub use self::record::OwnerKind;
 pub(crate) use self::record::{Compared, ForeignSteps, Progress, RecordError};
-pub(crate) use self::steps::{OpenSteps, Refused, StepOutcome};
+pub(crate) use self::steps::{BlockedStep, OpenSteps, StepOutcome};
 pub use self::transaction::TransactionError;
 
 type BoxError = Box<dyn StdError + Send + Sync>;
@@ -250,10 +250,9 @@ impl fmt::Display for Error {
     /// Writes what went wrong and every underlying cause on one line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = self.cause().to_string();
-        let is_quoted = |note: &str| {
-            let source = self.source();
-            source.is_some_and(|source| Chain(source).to_string().contains(note))
-        };
+        let causes = cause_texts(self.source());
+        // A handler may have copied the note into an error of its own with `format!`.
+        let is_quoted = |note: &str| causes.iter().any(|cause| cause.contains(note));
         for note in &self.0.notes {
             match note {
                 Note::UnlessQuoted(note) if is_quoted(note) => {}
@@ -261,7 +260,7 @@ impl fmt::Display for Error {
             }
         }
         f.write_str(&text)?;
-        write_causes(f, text, self.source())
+        write_causes(f, &text, &causes)
     }
 }
 

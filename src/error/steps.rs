@@ -8,9 +8,9 @@ pub(crate) struct StepOutcome {
     /// Set if the handler has failed without the result of a step. The step's call may have succeeded,
     /// so an HTTP client has to retry, whatever the handler's error says.
     pub(crate) open: Option<OpenSteps>,
-    /// Set if the crate has refused to run a step. The handler's error may be just a consequence of
+    /// Set if the crate has blocked a step. The handler's error may be just a consequence of
     /// that.
-    pub(crate) refused: Option<Refused>,
+    pub(crate) blocked: Option<BlockedStep>,
     /// Whether the closure of a `run` with steps has returned an error that a retry may fix. An HTTP
     /// client has to retry, unless that error is a reply.
     pub(crate) has_unfinished_run: bool,
@@ -31,8 +31,9 @@ pub(crate) enum OpenSteps {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Refused {
-    ForNow,
+pub(crate) enum BlockedStep {
+    /// A later attempt may succeed.
+    Temporary,
     /// A step's call was made, but no attempt can read its result, so retries fail too.
     ResultLost,
 }
@@ -40,6 +41,6 @@ pub(crate) enum Refused {
 impl StepOutcome {
     /// Returns whether a call may have taken effect although the handler has not got its result.
     pub(crate) fn has_call_in_doubt(self) -> bool {
-        self.open.is_some() || self.refused.is_some()
+        self.open.is_some() || self.blocked.is_some()
     }
 }

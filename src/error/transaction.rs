@@ -4,7 +4,7 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::sync::Arc;
 
-use super::causes::write_causes;
+use super::causes::{cause_texts, write_causes};
 
 /// The reason why a transaction can't be committed. `Display` and `Debug` write every cause.
 #[derive(Clone)]
@@ -30,7 +30,7 @@ impl TransactionError {
 impl fmt::Display for TransactionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)?;
-        write_causes(f, self.message.clone(), self.source())
+        write_causes(f, &self.message, &cause_texts(self.source()))
     }
 }
 

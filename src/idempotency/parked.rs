@@ -17,7 +17,7 @@ use crate::engine::Deadlines;
 use crate::error::{Error, ErrorKind, ForeignSteps, RecordError};
 use crate::json;
 use crate::message::Attempt;
-use crate::message::steps::{OpenRun, ParkedAge, StepContext};
+use crate::message::steps::{OpenRun, ParkedAge, RunFault, StepContext};
 use crate::protocol::fingerprint::Fingerprint;
 use crate::protocol::hash::sha256;
 use crate::protocol::record::Moment;
@@ -188,7 +188,7 @@ impl Shared {
                 }
             };
             let retention = self.is_retention_set.then_some(self.retention);
-            (attempt.step_context).reprocess(ParkedAge { seconds, retention });
+            (attempt.step_context).note_parked_age(ParkedAge { seconds, retention });
         }
         attempt.record_id = redrive.record_id.into();
         Ok(())
@@ -250,8 +250,6 @@ impl Shared {
             return Ok(());
         }
         // If the handler ignored this error and committed, the work of the `run` could be lost.
-        let why = age.refusal();
-        run.refuse_handlers(&why);
-        Err(Error::new(ErrorKind::Step, why))
+        Err(run.block(RunFault::RecordMayHaveExpired(age)))
     }
 }

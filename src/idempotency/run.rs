@@ -20,7 +20,7 @@ use super::{CallKey, Enclosing, Hints, Idempotency, KeyOrUnprotected, Shared};
 use crate::engine::{Deadlines, Sibling, Surroundings, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::json;
-use crate::message::steps::{Lineage, OpenRun, RunId, refuse_key_of_outer_run};
+use crate::message::steps::{Lineage, OpenRun, RunId, reject_key_of_outer_run};
 use crate::message::{Attempt, HandlerError, SourceKind};
 use crate::protocol::fingerprint::{Fingerprint, Fingerprints};
 use crate::protocol::record_id::{Namespace, RecordKey, given_key};
@@ -160,7 +160,7 @@ impl Idempotency {
             instance: self.shared.instance,
             record_id,
         };
-        if let Err(error) = refuse_key_of_outer_run(&id) {
+        if let Err(error) = reject_key_of_outer_run(&id) {
             return done(self.report_early_failure(None, error));
         }
         let enclosing = Enclosing::current();
@@ -168,10 +168,7 @@ impl Idempotency {
         let engine = &self.shared.engine;
         let open = match OpenRun::begin(id, engine.store.table(), engine.steps).await {
             Ok(open) => open,
-            Err(blocked) => {
-                let error = Error::new(ErrorKind::Step, blocked.to_string());
-                return done(self.report_early_failure(None, error));
-            }
+            Err(blocked) => return done(self.report_early_failure(None, blocked.into())),
         };
         let deadlines = self.shared.deadlines(deadline);
         let checked = async {
@@ -180,7 +177,7 @@ impl Idempotency {
                 ..
             } = &subject
             {
-                open.refuse_unstable_key(key)?;
+                open.require_stable_key(key)?;
             }
             self.shared
                 .block_if_forgotten(&open, retention, deadlines)

@@ -10,6 +10,7 @@ use super::{Driver, errors, handler_errors};
 use crate::engine::deadlines::elapsed;
 use crate::engine::{AttemptReport, StoreHealth, Success};
 use crate::error::{Error, ErrorKind, StepOutcome};
+use crate::message::steps::StepSummary;
 use crate::protocol::machine::{End, Next};
 use crate::protocol::record::Moment;
 
@@ -39,13 +40,13 @@ impl Driver<'_> {
             End::Failed { why, is_known } => {
                 let error =
                     cause.into_error(why, &last, self.record.fingerprints.to_store.as_ref());
+                let summary = StepSummary::read(&self.steps.context);
                 let steps = StepOutcome {
                     has_met_results: last.has_results,
-                    has_overdue_step: self.steps.context.overdue_step().is_some(),
+                    has_overdue_step: summary.has_overdue_step,
                     ..error.steps()
                 };
-                let error =
-                    handler_errors::with_summary(error, &self.steps.context).with_steps(steps);
+                let error = handler_errors::with_summary(error, &summary).with_steps(steps);
                 return Err(if is_known || error.kind() == ErrorKind::Unknown {
                     error
                 } else {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::engine::requests::NO_ANSWER;
 use crate::error::{Cause, Error, ErrorKind, HandlerFailure, StepOutcome, without_value};
 use crate::message::HandlerError;
-use crate::message::steps::{PendingStep, StepBlocked, StepContext, StepName};
+use crate::message::steps::{Blocked, Ended, PendingStep, StepName, StepSummary};
 use crate::runtime::host::Host;
 use crate::runtime::panic;
 use crate::runtime::threads::BLOCKED;
@@ -19,7 +19,8 @@ use crate::store::StoreError;
 /// may have been made.
 pub(crate) fn steps_open(steps: &[StepName]) -> Error {
     let text = if steps.iter().all(StepName::is_from_earlier_attempt) {
-        format!("nothing was committed: {}", StepBlocked::skipped(steps))
+        let skipped = Blocked::Skipped(steps.to_vec());
+        format!("nothing was committed: {skipped}")
     } else {
         format!(
             "nothing was committed, because the handler ended without the result of {}, which was \
@@ -32,13 +33,13 @@ pub(crate) fn steps_open(steps: &[StepName]) -> Error {
     Error::new(ErrorKind::Step, text)
 }
 
-/// Returns the error for a handler that has returned a transaction although the crate had refused
+/// Returns the error for a handler that has returned a transaction although the crate had blocked
 /// one of its steps. `why` is the error that the handler has ignored.
-pub(crate) fn step_refused(why: &StepBlocked) -> Error {
+pub(crate) fn step_blocked(why: &Blocked) -> Error {
     let text =
         format!("nothing was committed, because the handler continued after this error: {why}");
     Error::new(ErrorKind::Step, text).with_steps(StepOutcome {
-        refused: Some(why.duration()),
+        blocked: Some(why.kind()),
         ..StepOutcome::default()
     })
 }
@@ -58,19 +59,16 @@ pub(crate) fn step_not_recorded(pending_step: &PendingStep, error: Option<StoreE
 }
 
 /// Returns the error for a handler that was canceled at its deadline, with advice for the likely
-/// cause. `had` is how long the handler ran, and `open` lists its steps that have no result.
+/// cause. `had` is how long the handler ran.
 pub(crate) fn handler_timed_out(
     had: Duration,
-    open: &[StepName],
-    step_context: &StepContext,
+    ended: &Ended,
     host: Host,
     threads_are_blocked: bool,
 ) -> Error {
-    if let Some(why) = step_context.waited_in_vain() {
+    if let Some(why) = ended.waited_in_vain() {
         return Error::new(ErrorKind::Step, format!("nothing was committed: {why}"));
     }
-    let has_returned = |step: &&StepName| step_context.was_being_saved(step);
-    let returned: Vec<_> = open.iter().filter(has_returned).cloned().collect();
     let text = "the handler did not finish in its time; it was dropped, and nothing was committed";
     let text = if threads_are_blocked {
         format!("{text}: {BLOCKED}")
@@ -79,39 +77,32 @@ pub(crate) fn handler_timed_out(
         format!("{text}. It had {had:.1?}: {advice}. More: docs/outcomes.md#deadline")
     };
     let mut error = Error::new(ErrorKind::Deadline, text);
-    if !returned.is_empty() {
+    if !ended.being_saved.is_empty() {
         error = error.with_note(&format!(
             "the result of {} was still on its way to DynamoDB, so first check whether the \
              idempotency table is throttled",
-            StepName::list(&returned)
+            StepName::list(&ended.being_saved)
         ));
     }
     error
 }
 
-/// Wraps the error that a handler has returned. `open` lists the steps that have no result.
-pub(crate) fn handler_failed(
-    error: HandlerError,
-    open: &[StepName],
-    step_context: &StepContext,
-) -> Error {
+/// Wraps the error that a handler has returned.
+pub(crate) fn handler_failed(error: HandlerError, ended: &Ended) -> Error {
     let failure = HandlerFailure {
         is_permanent: error.is_permanent(),
-        unsettled: step_context.unsettled(open),
+        unsettled: ended.unsettled(),
     };
-    let mut failed = Error::from(Cause::Handler(failure)).with_steps(step_context.outcome(open));
+    let mut failed = Error::from(Cause::Handler(failure)).with_steps(ended.outcome());
     #[cfg(feature = "sqs-visibility")]
     {
         failed = failed.with_retry_after(error.delay());
     }
     let cause = error.into_cause();
-    // The handler may have replaced the step's error with one of its own. After the permanent error
-    // of a `run`, the refusal's advice to retry that `run` would be wrong.
-    if let Some(refusal) = step_context.refusal()
-        && !cause.is::<StepBlocked>()
-        && !step_context.is_blocked_only_by_permanent_runs()
+    if let Some(blocked) = ended.ignored_error()
+        && !cause.is::<Blocked>()
     {
-        failed = failed.with_note_unless_quoted(refusal.to_string());
+        failed = failed.with_note_unless_quoted(blocked.to_string());
     }
     failed.with_source(cause)
 }
@@ -127,8 +118,7 @@ pub(crate) fn foreign_steps(pending_step: &PendingStep) -> Error {
 
 /// Adds a note to an error that lists the attempt's calls to other services (S5). Every error gets
 /// this note, because a client may never retry, and someone may then have to undo the calls.
-pub(crate) fn with_summary(error: Error, step_context: &StepContext) -> Error {
-    let summary = step_context.summary();
+pub(crate) fn with_summary(error: Error, summary: &StepSummary) -> Error {
     if summary.is_empty() {
         error
     } else {

@@ -2,7 +2,7 @@
 //! whether there is something to commit.
 //!
 //! A handler's transaction is not always committed. If a step lacks its result, or the crate has
-//! refused to run a step, the attempt fails instead, so that the next attempt can finish the step.
+//! blocked a step, the attempt fails instead, so that the next attempt can finish the step.
 
 use std::any::Any;
 use std::time::{Duration, SystemTime};
@@ -14,7 +14,7 @@ use crate::engine::WorkError;
 use crate::engine::deadlines::{elapsed, left};
 use crate::engine::requests::timeout_at;
 use crate::error::Error;
-use crate::message::steps::StepName;
+use crate::message::steps::{Ended, StepName, as_handler};
 use crate::protocol::machine::{Handled, Mode, Next};
 use crate::protocol::retention::Retention;
 use crate::runtime::panic;
@@ -47,24 +47,25 @@ impl Driver<'_> {
             return self.give_up(errors::no_time_to_handle());
         }
         let (outcome, open_steps) = self.await_handler(handler).await;
-        let ended = self.now();
-        let took = elapsed(started, ended);
+        let ended = Ended::read(&self.steps.context, open_steps);
+        let now = self.now();
+        let took = elapsed(started, now);
         self.stats.handler_duration = Some(took);
-        self.stats.handled_at = Some(ended);
+        self.stats.handled_at = Some(now);
 
         let error = match outcome {
             HandlerOutcome::Returned(prepared) => {
-                if let Some(next) = self.keep_or_refuse(prepared, &open_steps, ended) {
+                if let Some(next) = self.keep_for_commit(prepared, &ended, now) {
                     return next;
                 }
-                match self.check_relay(ended).await {
+                match self.check_relay(now).await {
                     Ok(()) => return self.machine.on_handled(Handled::Ready),
                     Err(error) => error,
                 }
             }
             HandlerOutcome::Stopped(next) => return next,
             HandlerOutcome::Failed(error) => {
-                self.watch_blocked_threads(self.convert_error(error, &open_steps), took)
+                self.watch_blocked_threads(convert_error(error, &ended), took)
             }
             HandlerOutcome::Panicked(panic) => {
                 self.watch_blocked_threads(handler_errors::panicked("the handler", panic), took)
@@ -72,14 +73,7 @@ impl Driver<'_> {
             HandlerOutcome::OutOfTime => {
                 let threads = &self.engine.threads;
                 let are_blocked = threads.are_blocked_after(TimedOut::Deadline, took);
-                let steps = &self.steps.context;
-                handler_errors::handler_timed_out(
-                    took,
-                    &open_steps,
-                    steps,
-                    self.time.host,
-                    are_blocked,
-                )
+                handler_errors::handler_timed_out(took, &ended, self.time.host, are_blocked)
             }
         };
         self.commit_nothing(Handled::Failed, error)
@@ -96,19 +90,19 @@ impl Driver<'_> {
             self.steps.recorder = Some(recorder);
             return ended;
         }
-        let running = self.steps.context.around(&mut handler);
+        let running = as_handler(&self.steps.context, &mut handler);
         let outcome = timeout_at(self.time.work_until, &*self.engine.clock, running).await;
         panic::drop_contained(handler, "the handler");
         let outcome = outcome.unwrap_or(HandlerOutcome::OutOfTime);
-        (outcome, self.steps.context.end())
+        (outcome, self.steps.context.close())
     }
 
     /// Keeps the handler's transaction for the commit. If something forbids that commit, returns
     /// the machine's next action instead.
-    fn keep_or_refuse(
+    fn keep_for_commit(
         &mut self,
         mut prepared: Prepared,
-        open_steps: &[StepName],
+        ended: &Ended,
         now: SystemTime,
     ) -> Option<Next> {
         if let Err(error) = self.finish_transaction(&mut prepared, now) {
@@ -118,12 +112,12 @@ impl Driver<'_> {
             // A stream parks the record. A person may continue its work at any time, and then also
             // finishes the open steps.
             self.record.retention = Retention::LONGEST;
-        } else if !open_steps.is_empty() {
-            let error = handler_errors::steps_open(open_steps);
+        } else if !ended.open.is_empty() {
+            let error = handler_errors::steps_open(&ended.open);
             return Some(self.commit_nothing(Handled::StepOpen, error));
-        } else if let Some(why) = self.steps.context.why_commit_is_blocked() {
+        } else if let Err(blocked) = ended.commit() {
             // A handler that has ignored the error of a blocked step may have decided wrongly.
-            let error = handler_errors::step_refused(&why);
+            let error = handler_errors::step_blocked(&blocked);
             return Some(self.commit_nothing(Handled::StepOpen, error));
         }
         self.commit.write_sets.begin(prepared);
@@ -169,16 +163,6 @@ impl Driver<'_> {
         self.machine.on_handled(handled)
     }
 
-    fn convert_error(&self, error: WorkError, open_steps: &[StepName]) -> Error {
-        match error {
-            WorkError::Handler(error) => {
-                handler_errors::handler_failed(error, open_steps, &self.steps.context)
-            }
-            WorkError::Transaction(error) => errors::not_committable(error),
-            WorkError::NotRun(error) => error,
-        }
-    }
-
     /// Adds a note to a handler's error if all of Tokio's blocking threads are stuck. A handler's
     /// own `timeout` around `spawn_blocking` leaves the thread blocked. Any error may stand for
     /// such a timeout, so each error counts toward ending the process.
@@ -189,5 +173,13 @@ impl Driver<'_> {
         } else {
             error
         }
+    }
+}
+
+fn convert_error(error: WorkError, ended: &Ended) -> Error {
+    match error {
+        WorkError::Handler(error) => handler_errors::handler_failed(error, ended),
+        WorkError::Transaction(error) => errors::not_committable(error),
+        WorkError::NotRun(error) => error,
     }
 }

@@ -13,7 +13,9 @@ use crate::engine::deadlines::within;
 use crate::engine::requests::{RequestOutcome, RetryBudget, timeout_at};
 use crate::engine::{CommittedWrites, StoreHealth, WorkError};
 use crate::error::Error;
-use crate::message::steps::{AfterWrite, PendingStep, RecordedSteps, StepName, StepWrite};
+use crate::message::steps::{
+    AfterWrite, PendingStep, RecordedSteps, StepName, StepSummary, StepWrite, as_handler,
+};
 use crate::protocol::machine::{Next, StepReply};
 use crate::protocol::record::{Moment, Record, Status};
 use crate::protocol::request::StepRequest;
@@ -40,7 +42,7 @@ impl<'e> Driver<'e> {
         }
         let mut outcome = loop {
             let event = unconstrained(recorder.next(false));
-            let next = select(event, self.steps.context.around(&mut handler));
+            let next = select(event, as_handler(&self.steps.context, &mut handler));
             let event = match timeout_at(self.time.work_until, &*self.engine.clock, next).await {
                 Some(Either::Left((event, _))) => event,
                 Some(Either::Right((outcome, _))) => break outcome,
@@ -54,7 +56,7 @@ impl<'e> Driver<'e> {
         };
         // S4. The handler has decided. A step in a spawned task that gets its result later still
         // counts as open.
-        let open = self.steps.context.end();
+        let open = self.steps.context.close();
         panic::drop_contained(handler, "the handler");
         // A call that has returned is recorded, even if its handler was dropped.
         while !matches!(outcome, Stopped(_))
@@ -109,16 +111,16 @@ impl<'e> Driver<'e> {
     /// later deliveries are only duplicates that log nothing about the calls.
     pub(super) fn log_unaccounted_calls(&self) {
         let writes = self.commit.write_sets.current();
-        let summary = self.steps.context.summary();
+        let summary = StepSummary::read(&self.steps.context);
         let is_first = writes == CommittedWrites::First;
         let check = "Check at the provider whether a call must be undone";
-        let line = if writes == CommittedWrites::Nothing && self.steps.context.has_called() {
+        let line = if writes == CommittedWrites::Nothing && summary.has_called {
             format!(
                 "the message is stale, so it writes nothing, but {summary}. {check}. Request a \
                  refund in `if_stale` only for a step that sends its downstream key. More: \
                  docs/steps.md#if-your-commit-fails-after-the-call"
             )
-        } else if is_first && self.steps.context.run_failure().is_some() {
+        } else if is_first && summary.has_failed_run {
             format!(
                 "the message is being completed although a `run` call in its handler has failed or \
                  was dropped: {summary}. {check}"
@@ -261,8 +263,8 @@ impl<'e> Driver<'e> {
             }
             RequestOutcome::Answered(StepAnswer::Refused(view)) => {
                 self.findings.health.note(StoreHealth::Works);
-                let why_blocked = |record: &_| request.classify_refusal(record);
-                StepReply::Refused(self.observe(view, why_blocked))
+                let classify = |record: &_| request.classify_refusal(record);
+                StepReply::Refused(self.observe(view, classify))
             }
             RequestOutcome::Answered(StepAnswer::Failed(error)) => {
                 let failure = error.failure();

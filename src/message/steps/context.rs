@@ -1,90 +1,47 @@
-//! What one attempt knows about its steps: whether another call may begin, and whether the attempt
-//! may commit.
+//! [`StepContext`]: what one attempt knows about its steps, and the gate that each call has to pass.
 
-use std::collections::BTreeMap;
-use std::fmt::Display;
+use std::fmt;
+use std::iter::successors;
 use std::panic::Location;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::entries::result_names;
+use super::handler_state::HandlerState;
 use super::states::StepStates;
-use super::unchosen_key::UnchosenKey;
-use super::{Lineage, ParkedAge, RecordedSteps, RunFailure, StepBlocked, StepName};
-use crate::message::HandlerError;
+#[cfg(feature = "sqs")]
+use super::unchosen_key::{KeyAdvice, UnchosenKey};
+use super::{Blocked, Lineage, ParkedAge, RecordedSteps, RunFailure, StepName, StepStorage};
 use crate::runtime::mutex::locked;
 
 /// The state of one attempt's steps. The handler, the tasks that it spawns and the engine share it.
+///
+/// It has two mutexes: one around the [`HandlerState`], and one around the [`StepStates`] in its
+/// storage. No code holds two of them at once, also of different contexts, or one across an `await`.
 pub(crate) struct StepContext {
     pub(super) storage: StepStorage,
     /// Whether errors and logs show the names of steps, and not only their hashes (`log_keys`).
     pub(super) shows_names: bool,
     pub(super) lineage: Lineage,
-    state: Mutex<State>,
+    state: Mutex<HandlerState>,
 }
 
-/// What has happened in a handler, apart from the state of each step.
-#[derive(Default)]
-pub(super) struct State {
-    /// The first error that the crate itself, and not a call, has returned for a step. Once this is
-    /// set, the engine commits none of the handler's writes, even if the handler ignores that
-    /// error.
-    pub(super) refused: Option<StepBlocked>,
-    /// The error of the first step that may not call again (S11), also in a `run` inside this
-    /// handler.
-    pub(super) overdue: Option<StepBlocked>,
-    /// Whether the handler has awaited any step.
-    pub(super) has_made_step: bool,
-    /// Whether the handler has asked for a downstream key, to call a service without a step.
-    pub(super) has_taken_key: bool,
-    /// Set if this is the handler of a queue's message, and its service has no chosen key.
-    pub(super) unchosen_key: Option<UnchosenKey>,
-    /// Set if this is a `run` that reprocesses a parked stream record.
-    pub(super) parked_age: Option<ParkedAge>,
-    /// The failed `run`s inside this handler, by the id of their record. An entry is removed if a later
-    /// `run` with the same key succeeds.
-    pub(super) failed_runs: BTreeMap<String, RunFailure>,
-    /// Whether a `run` inside this handler has returned `Ok`, or its closure has awaited a step or
-    /// asked for a downstream key. Such a `run` may have taken effect even if the handler commits
-    /// nothing.
-    pub(super) has_effective_run: bool,
-    /// Whether a `run` inside this handler has failed although one of its steps has a result.
-    pub(super) has_result_in_failed_run: bool,
+/// The step or `run` that is about to begin.
+#[derive(Clone, Copy)]
+pub(super) enum StepOrRun<'a> {
+    Step(&'a StepName),
+    Run {
+        /// The failure of the handler's previous `run` with the same key.
+        earlier: Option<RunFailure>,
+    },
 }
 
-/// Where an attempt saves the results of its steps.
-pub(crate) enum StepStorage {
-    /// Results are not saved, so each step makes its call every time. This applies in a unit test
-    /// of a handler, and to a message without a key.
-    NoRecord(Box<Mutex<StepStates>>),
-    /// Steps are not available. Each step fails with this text as the reason.
-    Off(&'static str),
-    /// Results are saved in the idempotency record.
-    Record(RecordedSteps),
-}
-
-impl StepStorage {
-    pub(crate) fn no_record() -> Self {
-        Self::NoRecord(Box::default())
+impl fmt::Display for StepOrRun<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Step(step) => step.fmt(f),
+            Self::Run { .. } => f.write_str("the `run` call"),
+        }
     }
-
-    pub(crate) fn for_test() -> Self {
-        let mut step_states = StepStates::default();
-        step_states.is_in_test = true;
-        Self::NoRecord(Box::new(Mutex::new(step_states)))
-    }
-
-    /// The storage if steps were not turned on in the [builder](crate::IdempotencyBuilder).
-    pub(crate) const NOT_ENABLED: Self = Self::Off(
-        "steps are off, so its result would not be saved. Call `.strict_steps()` on the builder \
-         of `Idempotency`. If the function is already deployed, first read \
-         docs/changing.md#change-steps",
-    );
-
-    /// The storage with [`Claim::ByVersion`](crate::Claim::ByVersion).
-    pub(crate) const BY_VERSION: Self = Self::Off(
-        "`Claim::ByVersion` keeps no record, so its result would not be saved. Use \
-         `.strict_steps()` and an idempotency table instead of that mode",
-    );
 }
 
 impl StepContext {
@@ -97,115 +54,16 @@ impl StepContext {
         })
     }
 
-    /// Reads or changes the state. `access` must not call a method of any context, so that this lock is
-    /// never held together with one that is taken later.
-    pub(super) fn with_state<T>(&self, access: impl FnOnce(&mut State) -> T) -> T {
-        access(&mut locked(&self.state))
+    /// Notes that a redrive by SQS changes the downstream keys of this handler, although the user has
+    /// not chosen that.
+    #[cfg(feature = "sqs")]
+    pub(crate) fn note_unchosen_key(&self, advice: &'static KeyAdvice) {
+        self.with_state(|state| state.unchosen_key = Some(UnchosenKey::new(advice)));
     }
 
-    /// Returns the first error that the crate has returned for a step.
-    pub(super) fn refused_step(&self) -> Option<StepBlocked> {
-        self.with_state(|state| state.refused.clone())
-    }
-
-    /// Forbids the handler to commit or to begin another call, unless it has an earlier refusal.
-    pub(super) fn keep_refusal(&self, refusal: &StepBlocked) {
-        self.with_state(|state| {
-            state.refused.get_or_insert_with(|| refusal.clone());
-        });
-    }
-
-    pub(crate) fn steps(&self) -> Option<&RecordedSteps> {
-        match &self.storage {
-            StepStorage::Record(steps) => Some(steps),
-            StepStorage::NoRecord(_) | StepStorage::Off(_) => None,
-        }
-    }
-
-    pub(super) fn step_states(&self) -> Option<MutexGuard<'_, StepStates>> {
-        match &self.storage {
-            StepStorage::Record(steps) => Some(steps.step_states()),
-            StepStorage::NoRecord(step_states) => Some(locked(step_states)),
-            StepStorage::Off(_) => None,
-        }
-    }
-
-    /// Notes that the handler has ended, so that no more steps begin. Returns the open steps, which
-    /// forbid the commit (S4): those whose result or error the handler has not received, and those
-    /// of earlier attempts that this attempt had to run again but has skipped.
-    pub(crate) fn end(&self) -> Vec<StepName> {
-        self.end_waiting();
-        let Some(mut step_states) = self.step_states() else {
-            return Vec::new();
-        };
-        let mut open = step_states.end();
-        open.extend(self.required_but_skipped(&step_states));
-        drop(step_states);
-        open.extend(self.unreached_run_steps());
-        open
-    }
-
-    /// Returns the error that forbids this attempt to commit because a step was refused or a nested
-    /// `run` was interrupted, if there is such an error.
-    pub(crate) fn refusal(&self) -> Option<StepBlocked> {
-        self.refused_step().or_else(|| self.refusal_after_run())
-    }
-
-    /// Yields to Tokio before a step or a `run` begins, if another step is running, has failed or
-    /// was refused.
-    ///
-    /// Suppose that the handler has just aborted a task with a running step. Tokio drops that step
-    /// only when the task is next scheduled, and the new call has to know of the drop. Yielding
-    /// also keeps a loop that retries a failed step without a pause from starving the rest of its
-    /// batch (I6).
-    pub(super) async fn yield_if_needed(&self) {
-        let is_due = |step_states: MutexGuard<'_, StepStates>| {
-            step_states.last_failed.is_some() || step_states.has_running_step()
-        };
-        if self.refusal().is_some() || self.step_states().is_some_and(is_due) {
-            tokio::task::yield_now().await;
-        }
-    }
-
-    /// Returns why `call`, a step or a `run`, may not begin. If an earlier step has ended without a
-    /// result, the new call might be a second charge in place of the first (S4.6).
-    pub(super) fn why_blocked(&self, call: &dyn Display) -> Option<StepBlocked> {
-        let after_run = || Some(self.refusal_after_run()?.for_call(call));
-        self.why_blocked_for_good(call).or_else(after_run)
-    }
-
-    /// Returns why `call` may not begin for the rest of this attempt: a step of this handler, or of
-    /// a handler around it, was refused or dropped halfway. Unlike [`Self::why_blocked`], this
-    /// ignores failed `run`s, which the handler can repeat.
-    pub(super) fn why_blocked_for_good(&self, call: &dyn Display) -> Option<StepBlocked> {
-        if let Some(refusal) = self.refused_step() {
-            return Some(refusal.for_call(call));
-        }
-        if let Some(refusal) = self
-            .parent()
-            .and_then(|parent| parent.why_blocked_for_good(call))
-        {
-            return Some(refusal);
-        }
-        let step_states = self
-            .step_states()
-            .filter(|step_states| !step_states.is_in_test)?;
-        let abandoned = step_states.abandoned()?;
-        Some(StepBlocked {
-            why: format!(
-                "{call} was not begun, because {abandoned} was dropped halfway and may have taken \
-                 effect. Use `join!` instead of `try_join!` or `select!`, and put timeouts inside \
-                 steps. More: docs/steps.md#put-timeouts-inside-the-step"
-            ),
-            is_final: false,
-        })
-    }
-
-    /// Returns whether this step's call had returned when the handler ended, and its result was
-    /// still on its way to the record.
-    pub(crate) fn was_being_saved(&self, step: &StepName) -> bool {
-        self.step_states()
-            .is_some_and(|step_states| step_states.being_saved.contains(&step.text))
+    /// Notes that this is the context of a `run` that reprocesses a parked stream record.
+    pub(crate) fn note_parked_age(&self, age: ParkedAge) {
+        self.with_state(|state| state.parked_age = Some(age));
     }
 
     /// Notes that the handler has asked for a downstream key, and so may call another service
@@ -219,49 +77,186 @@ impl StepContext {
         });
     }
 
-    pub(super) fn has_taken_key(&self) -> bool {
-        self.with_state(|state| state.has_taken_key)
+    /// Yields to Tokio before a step or a `run` begins, if another step is running, has failed or
+    /// was blocked.
+    ///
+    /// Suppose that the handler has just aborted a task with a running step. Tokio drops that step
+    /// only when the task is next scheduled, and [`Self::admit`] has to know of the drop. Yielding
+    /// also keeps a loop that retries a failed step without a pause from starving the rest of its
+    /// batch (I6).
+    pub(super) async fn yield_if_needed(&self) {
+        let is_due = |step_states: MutexGuard<'_, StepStates>| {
+            step_states.has_just_failed || step_states.has_running_step()
+        };
+        let is_blocked = self.with_state(|state| state.blocked_by_step_or_run().is_some());
+        if is_blocked || self.step_states().is_some_and(is_due) {
+            tokio::task::yield_now().await;
+        }
     }
 
-    /// Returns whether the handler itself has awaited a step or asked for a downstream key.
-    pub(super) fn calls_others(&self) -> bool {
-        self.with_state(|state| state.has_made_step || state.has_taken_key)
+    /// Decides whether the call of a step, or a `run`, may begin. If an earlier step or `run` has
+    /// ended without a result, the new call might be a second charge in place of the first.
+    pub(super) fn admit(&self, next: StepOrRun<'_>) -> Result<(), Blocked> {
+        // S4.6. A step of this handler, or of one around it, was blocked.
+        let after_blocked_step = || {
+            let mut contexts = self.ancestors();
+            let earlier =
+                contexts.find_map(|context| context.with_state(|state| state.blocked.clone()))?;
+            Some(Blocked::after(next, earlier))
+        };
+        // S4.6. Such a step was dropped halfway. The error names the outermost.
+        let after_dropped_step = || {
+            let dropped = self
+                .ancestors()
+                .filter_map(|context| context.step_states()?.abandoned());
+            Some(Blocked::because(next, Blocked::Dropped(dropped.last()?)))
+        };
+        // S4.9. A `run` of this handler has failed. That does not block the retry of an unfinished
+        // `run`, because two such `run`s would each block the retry of the other.
+        let after_failed_run = || match next {
+            StepOrRun::Run { earlier } if earlier >= Some(RunFailure::Permanent) => None,
+            StepOrRun::Run { .. } | StepOrRun::Step(_) => {
+                let earlier = self.with_state(|state| state.run_failure())?.blocked()?;
+                Some(Blocked::after(next, earlier))
+            }
+        };
+        let blocked = after_blocked_step()
+            .or_else(after_dropped_step)
+            .or_else(after_failed_run);
+        // S8.1. A step of this handler, or of one around it, has failed.
+        let Some(blocked) = blocked else {
+            return self.block_after_failed_step(next).map_or(Ok(()), Err);
+        };
+        // The handler may take a step's error for the provider's answer. So it may not continue,
+        // and neither may a handler around it that has a failed step.
+        if let StepOrRun::Step(_) = next {
+            self.block_after_failed_step(next);
+            self.block(&blocked);
+        }
+        Err(blocked)
     }
 
-    /// Returns whether the handler may have called another service, directly or in a `run`, or the
-    /// record holds the result of a step.
-    pub(crate) fn has_called(&self) -> bool {
-        self.calls_others() || self.has_run_with_effect() || !self.done().is_empty()
+    /// Blocks `next` if this handler, or one around it, has a failed step, and keeps the innermost
+    /// such handler from committing. A step that has failed itself may be repeated, unless a step of
+    /// a surrounding handler has failed, too.
+    fn block_after_failed_step(&self, next: StepOrRun<'_>) -> Option<Blocked> {
+        let is_retry = match next {
+            StepOrRun::Step(step) => self.step_states()?.has_failed(&step.text),
+            StepOrRun::Run { .. } => false,
+        };
+        let mut contexts = self.ancestors().skip(usize::from(is_retry));
+        contexts.find_map(|context| context.step_states()?.block_after_failure(next))
     }
 
-    /// Returns whether this attempt continues or replaces the record of an earlier attempt, which
-    /// may have called other services. This is `false` if steps are not saved in a record.
-    pub(crate) fn follows_another(&self) -> bool {
-        let step_states = self.steps().map(RecordedSteps::step_states);
-        step_states.is_some_and(|step_states| step_states.is_continued || step_states.took_over)
+    /// Forbids the handler to commit or to begin another call. Only the first reason is kept.
+    pub(super) fn block(&self, blocked: &Blocked) {
+        self.with_state(|state| {
+            state.blocked.get_or_insert_with(|| blocked.clone());
+        });
     }
 
-    /// Returns whether this attempt or an earlier one may have called another service, directly or
-    /// in a `run`.
-    #[cfg(feature = "streams")]
-    pub(crate) fn may_have_called(&self) -> bool {
-        self.has_called() || self.follows_another()
+    /// Notes that the handler has ended, so that no more steps begin. Returns the open steps, which
+    /// forbid the commit (S4): those whose result or error the handler has not received, and those
+    /// of earlier attempts that this attempt had to run again but has skipped.
+    pub(crate) fn close(&self) -> Vec<StepName> {
+        let Some(mut step_states) = self.step_states() else {
+            return Vec::new();
+        };
+        let mut open = step_states.close();
+        open.extend(self.stored_names(step_states.required_but_skipped()));
+        drop(step_states);
+        open.extend(self.unreached_run_steps());
+        open
     }
 
     /// Returns the steps that have a result, of this attempt or of an earlier one.
-    pub(crate) fn done(&self) -> Vec<StepName> {
+    pub(super) fn done_steps(&self) -> Vec<StepName> {
         let Some(step_states) = self.steps().map(RecordedSteps::step_states) else {
             return self
                 .step_states()
-                .map_or_else(Vec::new, |step_states| step_states.delivered());
+                .map_or_default(|step_states| step_states.delivered());
         };
-        let describe_write = |text: &String| match step_states.made(text) {
+        let with_location = |text: &String| match step_states.created(text) {
             Some(name) => name.clone(),
             None => self.name(text.clone(), None),
         };
         result_names(&step_states.stored)
-            .map(describe_write)
+            .map(with_location)
             .collect()
+    }
+
+    /// Returns whether [`Self::done_steps`] has any step, without building that list.
+    pub(super) fn has_result(&self) -> bool {
+        match self.steps() {
+            Some(steps) => steps.have_results(),
+            None => !self.done_steps().is_empty(),
+        }
+    }
+
+    /// Returns whether a step of this handler, or of an unfinished `run` inside it, has a result.
+    pub(super) fn has_result_here_or_in_run(&self) -> bool {
+        self.has_result()
+            || self.with_state(|state| state.has_result_in_failed_run && state.has_unfinished_run())
+    }
+
+    /// Returns the steps of earlier attempts that the handler has to reach before a new step (S9).
+    pub(super) fn unreached_steps(&self) -> Vec<StepName> {
+        self.step_states()
+            .map_or_default(|states| self.stored_names(states.waiting.all_unreached().cloned()))
+    }
+
+    /// Returns the steps of the unfinished `run`s that the handler has not reached (S12).
+    pub(super) fn unreached_run_steps(&self) -> Vec<StepName> {
+        let Some(step_states) = self.step_states() else {
+            return Vec::new();
+        };
+        let run_step = |text: &String| StepName {
+            is_from_nested_run: true,
+            ..self.name(text.clone(), None)
+        };
+        let texts = step_states.unreached_runs.values().flatten();
+        texts.map(run_step).collect()
+    }
+
+    /// Returns whether the handler may have called another service, directly or in a `run`, or the
+    /// record holds the result of a step.
+    pub(super) fn has_called(&self) -> bool {
+        self.with_state(|state| state.has_awaited_step || state.has_call_outside_steps())
+            || self.has_result()
+    }
+
+    /// Returns whether this attempt continues or replaces the record of an earlier attempt, which
+    /// may have called other services. This is `false` if steps are not saved in a record.
+    pub(super) fn follows_another(&self) -> bool {
+        let step_states = self.steps().map(RecordedSteps::step_states);
+        step_states.is_some_and(|step_states| step_states.is_continued || step_states.took_over)
+    }
+
+    /// Returns this context, followed by the contexts around it, from the inside out.
+    pub(super) fn ancestors(&self) -> impl Iterator<Item = &Self> {
+        successors(Some(self), |context| context.lineage.parent.as_deref())
+    }
+
+    /// Reads or changes the handler's state. `access` must not call a method of any context.
+    pub(super) fn with_state<T>(&self, access: impl FnOnce(&mut HandlerState) -> T) -> T {
+        access(&mut locked(&self.state))
+    }
+
+    /// Returns the steps if they are saved in a record.
+    pub(crate) fn steps(&self) -> Option<&RecordedSteps> {
+        match &self.storage {
+            StepStorage::Record(steps) => Some(steps),
+            StepStorage::NoRecord(_) | StepStorage::Off(_) => None,
+        }
+    }
+
+    /// Locks the states of the steps. Returns `None` if steps are off.
+    pub(super) fn step_states(&self) -> Option<MutexGuard<'_, StepStates>> {
+        match &self.storage {
+            StepStorage::Record(steps) => Some(steps.step_states()),
+            StepStorage::NoRecord(step_states) => Some(locked(step_states)),
+            StepStorage::Off(_) => None,
+        }
     }
 
     pub(super) fn name(
@@ -277,14 +272,9 @@ impl StepContext {
         }
     }
 
-    /// Converts `refusal` into the error that the step returns. The attempt's first refusal is also
-    /// kept, so that the engine does not commit.
-    pub(super) fn refuse(&self, refusal: StepBlocked) -> HandlerError {
-        self.keep_refusal(&refusal);
-        if refusal.is_final {
-            HandlerError::permanent(refusal)
-        } else {
-            refusal.into()
-        }
+    /// Returns the names of steps that are known only from the record.
+    pub(super) fn stored_names(&self, texts: impl IntoIterator<Item = String>) -> Vec<StepName> {
+        let texts = texts.into_iter();
+        texts.map(|text| self.name(text, None)).collect()
     }
 }

@@ -43,7 +43,8 @@ enum StepEnd {
     /// The call has failed with an error that is not permanent, so it may have taken effect.
     Undecided,
     /// The call has failed with a permanent error.
-    Refused,
+    #[serde(rename = "refused")]
+    FailedPermanently,
 }
 
 /// What one attempt has noted in the record about its steps, parsed from its `together#` and
@@ -185,7 +186,11 @@ pub(super) fn required(
 pub(super) fn in_doubt(stored: &StepResults) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for attempt_labels in AttemptLabels::all(stored) {
-        names.extend(attempt_labels.ended(|end| end != StepEnd::Refused).cloned());
+        names.extend(
+            attempt_labels
+                .ended(|end| end != StepEnd::FailedPermanently)
+                .cloned(),
+        );
     }
     names.retain(|name| !stored.contains_key(name));
     names
@@ -235,7 +240,11 @@ fn possibly_applied(stored: &StepResults) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for attempt_labels in AttemptLabels::all(stored) {
         names.extend(attempt_labels.cut_off(stored, |_| true).cloned());
-        names.extend(attempt_labels.ended(|end| end != StepEnd::Refused).cloned());
+        names.extend(
+            attempt_labels
+                .ended(|end| end != StepEnd::FailedPermanently)
+                .cloned(),
+        );
     }
     names
 }
@@ -251,7 +260,7 @@ impl Record {
     }
 
     /// Returns the names of the steps that have begun but have no saved result. Unlike
-    /// [`unsettled_steps`](Self::unsettled_steps), it includes those that are stored as refused.
+    /// [`unsettled_steps`](Self::unsettled_steps), it includes those that are stored as `refused`.
     #[must_use]
     pub fn steps_without_result(&self) -> BTreeSet<String> {
         let names = mentioned(&self.steps);
@@ -311,7 +320,10 @@ pub(super) fn for_redrive(mut stored: StepResults) -> StepResults {
         if entry.starts_with(&ended) {
             let mut ends: BTreeMap<String, StepEnd> =
                 serde_json::from_str(json).unwrap_or_default();
-            for end in ends.values_mut().filter(|end| **end != StepEnd::Refused) {
+            for end in ends
+                .values_mut()
+                .filter(|end| **end != StepEnd::FailedPermanently)
+            {
                 *end = StepEnd::Undecided;
             }
             *json = serde_json::json!(ends).to_string();

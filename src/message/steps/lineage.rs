@@ -3,7 +3,7 @@
 use std::iter::successors;
 use std::sync::Arc;
 
-use super::{RunId, StepContext};
+use super::{RecordedSteps, RunId, StepContext};
 
 /// This is known before the attempt, and never changes. The default is that of a message.
 #[derive(Clone, Default)]
@@ -40,17 +40,14 @@ impl Lineage {
 
     /// Returns the contexts around the attempt, from the inside out.
     pub(super) fn handlers(&self) -> impl Iterator<Item = &Arc<StepContext>> {
-        successors(self.parent.as_ref(), |handler| handler.parent())
-    }
-}
-
-impl StepContext {
-    pub(super) fn parent(&self) -> Option<&Arc<Self>> {
-        self.lineage.parent.as_ref()
+        successors(self.parent.as_ref(), |handler| {
+            handler.lineage.parent.as_ref()
+        })
     }
 
-    /// Returns this context, followed by the contexts around it, from the inside out.
-    pub(super) fn ancestors(&self) -> impl Iterator<Item = &Self> {
-        successors(Some(self), |context| context.parent().map(Arc::as_ref))
+    /// Returns the steps of the handlers around the attempt whose records are in `table`.
+    pub(super) fn records_in(&self, table: Option<&str>) -> impl Iterator<Item = &RecordedSteps> {
+        let recorded = self.handlers().filter_map(|handler| handler.steps());
+        recorded.filter(move |steps| steps.record.table.as_deref() == table)
     }
 }

@@ -7,8 +7,9 @@
 //! unfinished and names a step. Each new note removes the notes of completed `run`s, so that a job
 //! with thousands of `run`s does not fill its record.
 
+use super::blocked::Limit;
 use super::entries::{MAX_RESULT_BYTES, NOTE, is_note};
-use super::{RecordedSteps, StepContext, StepName, labels};
+use super::{Lineage, RecordedSteps, StepName, labels};
 use crate::protocol::hash::sha256;
 use crate::protocol::record::{Moment, Record, StepResults};
 
@@ -53,7 +54,8 @@ impl RecordedSteps {
         }
     }
 
-    fn outdate_note(&self, record_id: &str) {
+    /// Notes that the handler no longer needs the note of this `run`, which is completed.
+    pub(super) fn outdate_note(&self, record_id: &str) {
         let note = note_name(record_id);
         let mut step_states = self.step_states();
         if step_states.stored.contains_key(&note) {
@@ -77,33 +79,27 @@ impl RecordedSteps {
         }
         outdated
     }
-}
 
-impl StepContext {
-    /// If this is the context of a `run`, notes its record in the records around it, unless an
-    /// earlier step has done so. That record has to name `step` already. The error is the reason
-    /// for refusing that step.
-    pub(super) async fn note_run(&self, step: &StepName) -> Result<(), &'static str> {
-        let (Some(own), Some(parent)) = (self.steps(), self.parent()) else {
+    /// If these are the steps of a `run`, notes its record in the records around it, unless an
+    /// earlier step has done so. The `run`'s record has to name `step` already.
+    pub(super) async fn note_run(&self, lineage: &Lineage, step: &StepName) -> Result<(), Limit> {
+        if lineage.parent.is_none() {
             return Ok(());
-        };
-        let record = &own.record;
+        }
+        let record = &self.record;
         let noting = || async {
             let entry = note_name(&record.id);
             let id = serde_json::Value::from(&*record.id).to_string();
-            let around: Vec<_> = parent.steps_in(record.table.as_deref()).collect();
+            let around: Vec<_> = lineage.records_in(record.table.as_deref()).collect();
             for steps in around {
                 if steps.step_states().stored.contains_key(&entry) {
                     continue;
                 }
                 if !steps.leave_room_for(MAX_RESULT_BYTES) {
-                    return Err(
-                        "the record of the handler around its `run` call is full. Store large \
-                         results elsewhere, such as in S3, and return references to them",
-                    );
+                    return Err(Limit::OuterRecordFull);
                 }
                 if !steps.record_label(step, entry.clone(), id.clone()).await {
-                    return Err("the attempt around its `run` call has ended");
+                    return Err(Limit::OuterAttemptEnded);
                 }
             }
             Ok(())
@@ -111,36 +107,8 @@ impl StepContext {
         record.is_noted.get_or_try_init(noting).await.copied()
     }
 
-    /// Notes that this handler, and those around it, have reached the `run` with this record.
-    pub(super) fn reach_run(&self, table: Option<&str>, record_id: &str) {
-        for steps in self.steps_in(table) {
-            steps.step_states().unreached_runs.remove(record_id);
-        }
-    }
-
-    /// Notes that this handler, and those around it, no longer need the note of a completed `run`.
-    pub(super) fn complete_run(&self, table: Option<&str>, record_id: &str) {
-        for steps in self.steps_in(table) {
-            steps.outdate_note(record_id);
-        }
-    }
-
-    /// Returns the steps of the unfinished `run`s that the handler has not reached.
-    pub(super) fn unreached_run_steps(&self) -> Vec<StepName> {
-        let Some(step_states) = self.step_states() else {
-            return Vec::new();
-        };
-        let names = step_states.unreached_runs.values().flatten();
-        let run_step = |name: &String| StepName {
-            is_from_nested_run: true,
-            ..self.name(name.clone(), None)
-        };
-        names.map(run_step).collect()
-    }
-
-    /// Returns the steps of this handler and of those around it, if their records are in `table`.
-    fn steps_in(&self, table: Option<&str>) -> impl Iterator<Item = &RecordedSteps> {
-        let recorded = self.ancestors().filter_map(Self::steps);
-        recorded.filter(move |steps| steps.record.table.as_deref() == table)
+    /// Notes that the handler has reached the `run` with this record.
+    pub(super) fn reach_run(&self, record_id: &str) {
+        self.step_states().unreached_runs.remove(record_id);
     }
 }

@@ -4,7 +4,6 @@
 //! kept for ten years, but the record of that `run` only for the normal retention. If the item is
 //! reprocessed after that time, the `run` looks like new work, and would take effect again.
 
-use super::StepContext;
 use crate::protocol::retention::Retention;
 
 /// The default retention of earlier versions of the crate. A parked record does not say which
@@ -32,28 +31,5 @@ impl ParkedAge {
         let limit = kept.saturating_sub(MARGIN.as_secs());
         builder_retention.max(run_retention) < Retention::LONGEST
             && self.seconds.is_none_or(|age| age > limit)
-    }
-
-    /// Returns why a `run` without a record may not begin.
-    pub(crate) fn refusal(&self) -> String {
-        let when = self.seconds.map_or_else(
-            || "at an unknown time".to_owned(),
-            |age| format!("{} days ago", age / Retention::days(1).as_secs()),
-        );
-        format!(
-            "a `run` call inside the reprocessed handler was not begun: it has no record, but the \
-             stream record was parked {when}, so that record may have expired. If the function had \
-             a longer retention at that time, pass it to the builder's `retention`. Otherwise find \
-             out which `run` calls have already taken effect, leave them out, and reprocess the \
-             item with `.retention(Retention::LONGEST)`. More: \
-             docs/parking.md#reprocess-a-parked-item"
-        )
-    }
-}
-
-impl StepContext {
-    /// Notes that this is the context of a `run` that reprocesses a parked stream record.
-    pub(crate) fn reprocess(&self, age: ParkedAge) {
-        self.with_state(|state| state.parked_age = Some(age));
     }
 }

@@ -5,11 +5,12 @@ use std::time::SystemTime;
 
 use tokio::sync::{OnceCell, mpsc, oneshot};
 
+use super::blocked::Limit;
 #[cfg(any(feature = "http", feature = "event"))]
 use super::entries::written;
 use super::entries::{LABEL, is_note, result_names};
-use super::states::{StepStates, after_the_end};
-use super::{StepName, labels};
+use super::states::StepStates;
+use super::{Blocked, StepName, labels};
 use crate::message::HandlerError;
 use crate::protocol::record::StepResults;
 use crate::runtime::clock::{Clock, epoch_seconds};
@@ -132,7 +133,7 @@ impl RecordedSteps {
     /// S10).
     pub(crate) fn note_named_steps(&self) {
         let mut step_states = self.step_states();
-        step_states.unreached = labels::named(&step_states.stored);
+        step_states.waiting.unreached = labels::named(&step_states.stored);
     }
 
     /// Returns whether the results in `stored` belong to a different request with the same key, and
@@ -161,7 +162,7 @@ impl RecordedSteps {
     /// has reached the parked steps (S9).
     pub(crate) fn inherit(&self, stored: StepResults, has_called_others: bool) {
         let mut step_states = self.step_states();
-        step_states.unreached_parked = labels::named(&stored);
+        step_states.waiting.unreached_parked = labels::named(&stored);
         let mut stored = labels::for_redrive(stored);
         stored.append(&mut step_states.stored);
         step_states.is_continued |= has_called_others || !stored.is_empty();
@@ -204,17 +205,13 @@ impl RecordedSteps {
         self.step_states().has_room_for(bytes)
     }
 
-    /// Begins a step. Returns its saved result, `None` if its call has to be made, or the reason
-    /// for refusing the step.
-    pub(super) fn begin(&self, name: &StepName) -> Result<Option<String>, &'static str> {
+    /// Begins a step. Returns its saved result, or `None` if its call has to be made.
+    pub(super) fn begin(&self, name: &StepName) -> Result<Option<String>, Blocked> {
         let mut step_states = self.step_states();
-        // A task that the handler has spawned can outlive the attempt.
-        if step_states.has_ended || self.finished.is_closed() {
-            return Err(after_the_end(name));
-        }
+        step_states.require_open_attempt(name, self.finished.is_closed())?;
         // Lambda can freeze the process, and resume it after the handler's deadline.
         if self.clock.now() >= self.until {
-            return Err("the handler's time is up. More: docs/outcomes.md#deadline");
+            return Err(Blocked::Limit(name.clone(), Limit::TimeIsUp));
         }
         step_states.begin(name)
     }

@@ -1,10 +1,11 @@
 //! Decides what a failed `run` means for the handler around it (S4.8, S8.2).
 
+use super::blocked::{Blocked, RunFault};
 use crate::error::{ErrorKind, ObstacleKind, StepOutcome};
 
 /// What a failed `run` means for the handler around it, from the least to the most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum RunFailure {
+pub(super) enum RunFailure {
     /// The `run` may have taken effect, but no result of a step is known. The handler may commit.
     MaybeApplied,
     /// A step of the `run` is done, but its result is unreadable. The handler may not commit, and
@@ -29,6 +30,16 @@ impl RunFailure {
     pub(super) fn forbids_commit(self) -> bool {
         self > Self::MaybeApplied
     }
+
+    /// Returns the error that blocks the handler's commit and its new calls.
+    pub(super) fn blocked(self) -> Option<Blocked> {
+        let fault = match self {
+            Self::MaybeApplied => return None,
+            Self::ResultLost => RunFault::ResultLost,
+            Self::Permanent | Self::Temporary | Self::Interrupted => RunFault::Unfinished,
+        };
+        Some(Blocked::Run(fault))
+    }
 }
 
 /// What is known about a `run` that has returned an error.
@@ -41,9 +52,9 @@ pub(super) struct FailedRun {
     pub(super) closure: Option<Closure>,
     /// The failure of the handler's previous `run` with the same key.
     pub(super) earlier: Option<RunFailure>,
-    /// Whether an earlier attempt may have made a step in this `run`.
+    /// Whether an earlier attempt may have run a step in this `run`.
     pub(super) follows_another: bool,
-    /// Whether any handler around the `run` can make steps.
+    /// Whether any handler around the `run` can run steps.
     pub(super) handler_has_steps: bool,
 }
 
@@ -91,7 +102,7 @@ impl FailedRun {
     fn has_step(self) -> bool {
         match self.closure {
             Some(closure) => closure.has_step,
-            // Only the record and the earlier attempts can tell whether a step was made.
+            // Only the record and the earlier attempts can tell whether a step was run.
             None if self.is_cut_short() => self.steps.has_met_results || self.follows_another,
             // The record's steps belong to another payload. That stops only a handler with steps,
             // whose next step could be a second charge.

@@ -5,10 +5,13 @@
 //! use, and whether the record has room for another result. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::task::Waker;
+use std::fmt::Display;
+use std::task::{Context, Poll};
 
+use super::blocked::{Limit, Misuse};
 use super::entries::{LABEL, MAX_RESULT_BYTES, UNREADABLE};
-use super::{StepBlocked, StepName, labels};
+use super::waiting::Waiting;
+use super::{Blocked, StepName, labels};
 use crate::message::handler_error::HandlerError;
 use crate::protocol::record::StepResults;
 
@@ -37,31 +40,25 @@ pub(crate) struct StepStates {
     /// Whether the claim has replaced an unfinished record. Calls that were made for that record
     /// used the same downstream keys.
     pub(super) took_over: bool,
-    /// The steps that earlier attempts had begun according to the record at the time of the claim,
-    /// and that the handler has not awaited yet. No new call begins until this set is empty (S9).
-    pub(super) unreached: BTreeSet<String>,
-    /// The same for the steps of the parked record that this `run` reprocesses. They hold back new
-    /// calls, but not the commit (S10).
-    pub(super) unreached_parked: BTreeSet<String>,
     /// The unfinished `run`s that the handler has not reached yet (S12): the names of their steps, by
     /// the id of their record.
     pub(super) unreached_runs: BTreeMap<String, BTreeSet<String>>,
     /// The notes of `run`s that are completed (S12.4). A note stays here after its removal from the
     /// record, because a late reply of the store can still contain it.
     pub(super) outdated_notes: BTreeSet<String>,
-    /// The new steps that wait until `unreached` and `unreached_parked` are empty (S9).
+    /// The steps of earlier attempts that the handler has not reached, and the new steps that wait
+    /// for them (S9).
     pub(super) waiting: Waiting,
     /// The size of the entries that mark steps as begun and are still being written to the record.
     /// It counts toward the record's size limit.
     pub(super) unconfirmed_bytes: usize,
-    /// The error of the first call that was refused because a step had failed. The handler may
+    /// The error of the first call that was blocked because a step had failed. The handler may
     /// mistake this error for the provider's answer, so the attempt can't commit even if the failed
     /// step succeeds later.
-    pub(super) refused_after_failure: Option<StepBlocked>,
-    /// The step whose call has failed last. It is cleared when the next call begins. While it is
-    /// set, a new step first yields to Tokio, so that a retry loop can't starve the rest of the
-    /// batch.
-    pub(super) last_failed: Option<StepName>,
+    blocked_after_failure: Option<Blocked>,
+    /// Whether a call has failed since the last call began. A new step then first yields to Tokio,
+    /// so that a retry loop can't starve the rest of the batch.
+    pub(super) has_just_failed: bool,
     /// The first step that was dropped after it had begun. Its call may have taken effect, so this
     /// attempt can't commit and should make no further calls (S4.6).
     abandoned: Option<StepName>,
@@ -81,13 +78,13 @@ pub(crate) struct StepStates {
     /// The steps that the handler has created in this attempt, by name, and how far each has come.
     /// A step is removed if its call returns an error (see `failed`), or if it is dropped before it
     /// begins and has no saved result.
-    made: BTreeMap<String, (StepName, Progress)>,
-    /// The number of steps in `made` whose progress is `Begun`.
+    created: BTreeMap<String, (StepName, StepProgress)>,
+    /// The number of steps in `created` whose progress is `Begun`.
     begun: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Progress {
+enum StepProgress {
     /// The handler has created the step, which has not begun yet.
     Created,
     /// The step has a saved result, but the handler dropped the step before it began.
@@ -98,28 +95,10 @@ enum Progress {
     Delivered,
 }
 
-/// The new steps that wait until the handler has awaited all steps that earlier attempts have
-/// begun. A handler that takes another path than before thus can't make a second charge (S9).
-#[derive(Default)]
-pub(super) struct Waiting {
-    pub(super) steps: BTreeMap<String, (StepName, Waker)>,
-    /// The first step whose wait can never end, because the handler has skipped a step of an
-    /// earlier attempt. Once this is set, all waiting steps fail.
-    pub(super) stuck_step: Option<StepName>,
-}
-
-impl Waiting {
-    pub(super) fn wake_all(&mut self) {
-        for (_, waker) in std::mem::take(&mut self.steps).into_values() {
-            waker.wake();
-        }
-    }
-}
-
 impl StepStates {
     pub(super) fn create(&mut self, name: &StepName) {
         if self.progress(&name.text).is_none() {
-            self.set(name, Progress::Created);
+            self.set(name, StepProgress::Created);
         }
     }
 
@@ -128,94 +107,116 @@ impl StepStates {
     /// always drops that step could never succeed after one failed attempt.
     pub(super) fn dropped(&mut self, name: &StepName, has_begun: bool) {
         match self.progress(&name.text) {
-            Some(Progress::Begun) if has_begun => {
+            Some(StepProgress::Begun) if has_begun => {
                 self.abandoned.get_or_insert_with(|| name.clone());
             }
-            Some(Progress::Created) if self.stored.contains_key(&name.text) => {
-                self.set(name, Progress::Dropped);
+            Some(StepProgress::Created) if self.stored.contains_key(&name.text) => {
+                self.set(name, StepProgress::Dropped);
             }
-            Some(Progress::Created) => self.forget(name),
+            Some(StepProgress::Created) => self.forget(name),
             _ => {}
         }
     }
 
     /// Returns a step that was dropped, and whose call may have taken effect.
     pub(super) fn abandoned(&self) -> Option<StepName> {
-        let is_dropped = |name: &&String| self.progress(name) == Some(Progress::Dropped);
-        let replay = || self.made(self.stored.keys().rfind(is_dropped)?).cloned();
+        if self.is_in_test {
+            return None;
+        }
+        let is_dropped = |name: &&String| self.progress(name) == Some(StepProgress::Dropped);
+        let replay = || self.created(self.stored.keys().rfind(is_dropped)?).cloned();
         self.abandoned.clone().or_else(replay)
     }
 
-    /// Begins a step. Returns the result of an earlier attempt, or why the step is refused.
-    pub(super) fn begin(&mut self, name: &StepName) -> Result<Option<String>, &'static str> {
-        if let Some(Progress::Created) = self.progress(&name.text) {
+    /// Notes that the handler has awaited a step. Returns `false` if the step is new, which means
+    /// that the record has neither its name nor its result.
+    pub(super) fn reach(&mut self, name: &StepName) -> bool {
+        self.waiting.reach(&name.text)
+            || self.stored.contains_key(&name.text)
+            || labels::has_begun_entry(&self.stored, &name.text)
+    }
+
+    /// Polls the wait of a new step, as [`Waiting::poll`] does. The wait fails once the handler has
+    /// ended.
+    pub(super) fn poll_wait(&mut self, name: &StepName, cx: &Context<'_>) -> Poll<bool> {
+        if self.has_ended {
+            return Poll::Ready(false);
+        }
+        self.waiting.poll(name, cx.waker())
+    }
+
+    /// Fails if the handler has ended, or if `has_engine_stopped`. Only a task that the handler has
+    /// spawned can begin a step that late. Nothing may be awaiting that task, so this logs an error.
+    pub(super) fn require_open_attempt(
+        &self,
+        name: &StepName,
+        has_engine_stopped: bool,
+    ) -> Result<(), Blocked> {
+        if !self.has_ended && !has_engine_stopped {
+            return Ok(());
+        }
+        tracing::error!(
+            "{name} was not begun, because its attempt has ended. If the attempt has completed the \
+             message, this call is never made. To prevent that, await each step in the handler, and \
+             each task that runs steps"
+        );
+        Err(Blocked::Limit(name.clone(), Limit::AttemptEnded))
+    }
+
+    /// Begins a step. Returns the result of an earlier attempt, if there is one.
+    pub(super) fn begin(&mut self, name: &StepName) -> Result<Option<String>, Blocked> {
+        if let Some(StepProgress::Created) = self.progress(&name.text) {
             self.forget(name);
         }
         if name.text.is_empty() || name.text.len() > MAX_NAME_BYTES {
-            return Err("its name must have 1 to 255 bytes");
+            return Err(Blocked::Misuse(name.clone(), Misuse::NameLength));
         }
         if name.text.starts_with(LABEL) {
-            return Err(
-                "its name begins with `%label#`, which this crate uses; put a word of your own first",
-            );
+            return Err(Blocked::Misuse(name.clone(), Misuse::ReservedName));
         }
         self.require_free(name)?;
         let stored = self.stored.get(&name.text).cloned();
         // Only a new step needs room. Suppose that a step's call has timed out, and its label has
-        // then taken the last room. If the retry were refused, no attempt could learn the result of
+        // then taken the last room. If the retry were blocked, no attempt could learn the result of
         // that call.
         if stored.is_none()
             && !self.has_room_for(MAX_RESULT_BYTES)
             && labels::times(&self.stored, &name.text).is_none()
         {
-            return Err(
-                "the results of the steps before it fill the record. Store large results \
-                 elsewhere, such as in S3, and return references to them",
-            );
+            return Err(Blocked::Limit(name.clone(), Limit::RecordFull));
         }
-        self.set(name, Progress::Begun);
+        self.set(name, StepProgress::Begun);
         Ok(stored)
     }
 
-    /// Refuses the name of a step that is running or done, because the two calls would share one
+    /// Fails for the name of a step that is running or done, because the two calls would share one
     /// downstream key.
-    fn require_free(&self, name: &StepName) -> Result<(), &'static str> {
-        match self.progress(&name.text) {
-            Some(Progress::Delivered) => Err(
-                "a step of this name is done. If you are retrying the same call, keep the first \
-                 result or retry inside the step, because a new name would repeat the effect. If \
-                 this is a different call, give it a name of its own, such as one with the id of \
-                 its item",
-            ),
-            Some(Progress::Begun) => Err(
-                "a step of this name still runs, or was dropped. If you are retrying the same \
-                 call, put the timeout and the retry inside the step, because a new name would \
-                 repeat the effect. If this is a different call, give it a name of its own, such \
-                 as one with the id of its item",
-            ),
-            Some(Progress::Created | Progress::Dropped) | None => Ok(()),
-        }
+    fn require_free(&self, name: &StepName) -> Result<(), Blocked> {
+        let misuse = match self.progress(&name.text) {
+            Some(StepProgress::Delivered) => Misuse::NameOfDoneStep,
+            Some(StepProgress::Begun) => Misuse::NameOfRunningStep,
+            Some(StepProgress::Created | StepProgress::Dropped) | None => return Ok(()),
+        };
+        Err(Blocked::Misuse(name.clone(), misuse))
     }
 
     /// Begins a step of an attempt that has no record. Returns whether a unit test repeats a step
-    /// that has begun before. The error is the reason for refusing the step.
-    pub(super) fn begin_without_record(&mut self, name: &StepName) -> Result<bool, &'static str> {
-        if self.has_ended {
-            return Err(after_the_end(name));
-        }
+    /// that has begun before.
+    pub(super) fn begin_without_record(&mut self, name: &StepName) -> Result<bool, Blocked> {
+        self.require_open_attempt(name, false)?;
         let is_repeated = match self.require_free(name) {
             Ok(()) => false,
             Err(_) if self.is_in_test => true,
-            Err(why) => return Err(why),
+            Err(blocked) => return Err(blocked),
         };
-        self.set(name, Progress::Begun);
+        self.set(name, StepProgress::Begun);
         Ok(is_repeated)
     }
 
     /// Notes that the call of a step has returned an error.
     pub(super) fn fail(&mut self, name: &StepName, error: &HandlerError) {
         self.forget(name);
-        self.last_failed = Some(name.clone());
+        self.has_just_failed = true;
         let known = self.failed.entry(name.text.clone());
         let (_, is_undecided) = known.or_insert_with(|| (name.clone(), false));
         *is_undecided |= !error.is_permanent();
@@ -248,25 +249,36 @@ impl StepStates {
     /// Stops tracking a step, so that it no longer counts as open and the handler can use its name
     /// again.
     pub(super) fn forget(&mut self, name: &StepName) {
-        let before = self.made.remove(&name.text);
-        self.begun -= usize::from(matches!(before, Some((_, Progress::Begun))));
+        let before = self.created.remove(&name.text);
+        self.begun -= usize::from(matches!(before, Some((_, StepProgress::Begun))));
     }
 
     pub(super) fn deliver(&mut self, name: &StepName) {
-        self.set(name, Progress::Delivered);
+        self.set(name, StepProgress::Delivered);
     }
 
     /// Notes the end of the handler: no step begins any more. Returns the steps whose results have
     /// not reached the handler's code (S4).
-    pub(super) fn end(&mut self) -> Vec<StepName> {
+    pub(super) fn close(&mut self) -> Vec<StepName> {
+        self.waiting.close();
         self.has_ended = true;
-        self.names(|progress| progress != Progress::Delivered)
+        self.names(|progress| progress != StepProgress::Delivered)
+    }
+
+    /// Returns the steps of earlier attempts that this attempt has to run again, because their
+    /// calls may have taken effect, but that it has skipped. Any such step forbids the commit
+    /// (S4.3, S4.4, S10).
+    pub(super) fn required_but_skipped(&self) -> BTreeSet<String> {
+        let mut required = labels::required(&self.stored, |name| self.knows(name));
+        required.extend(self.waiting.unreached.iter().cloned());
+        required.retain(|name| !self.knows(name));
+        required
     }
 
     /// Returns whether this attempt has created a step of this name, so that the step does not
     /// count as skipped. A step whose call has failed counts, too.
-    pub(super) fn knows(&self, name: &str) -> bool {
-        self.made.contains_key(name) || self.failed.contains_key(name)
+    fn knows(&self, name: &str) -> bool {
+        self.created.contains_key(name) || self.failed.contains_key(name)
     }
 
     pub(super) fn has_running_step(&self) -> bool {
@@ -274,7 +286,7 @@ impl StepStates {
     }
 
     pub(super) fn delivered(&self) -> Vec<StepName> {
-        self.names(|progress| progress == Progress::Delivered)
+        self.names(|progress| progress == StepProgress::Delivered)
     }
 
     /// Returns the steps whose calls have failed with an error that is not permanent, such as a
@@ -290,16 +302,31 @@ impl StepStates {
         wanted.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Returns a step whose call has failed, unless that step was made again and runs or has
+    /// Returns a step whose call has failed, unless that step was repeated and runs or has
     /// succeeded.
     pub(super) fn first_failed(&self) -> Option<&StepName> {
         let mut failed = self.failed.values().map(|(name, _)| name);
         failed.find(|name| {
             !matches!(
                 self.progress(&name.text),
-                Some(Progress::Begun | Progress::Delivered)
+                Some(StepProgress::Begun | StepProgress::Delivered)
             )
         })
+    }
+
+    /// If a step has failed, returns the error for the step or `run` that is named `next`. From then
+    /// on, the attempt can't commit (S8.1).
+    pub(super) fn block_after_failure(&mut self, next: impl Display) -> Option<Blocked> {
+        let blocked = Blocked::because(next, Blocked::Failed(self.first_failed()?.clone()));
+        self.blocked_after_failure
+            .get_or_insert_with(|| blocked.clone());
+        Some(blocked)
+    }
+
+    /// Returns the error that blocks the commit if a step has failed, or has blocked a call (S8.1).
+    pub(super) fn blocked_by_failure(&self) -> Option<Blocked> {
+        let failed = self.first_failed().cloned().map(Blocked::Failed);
+        failed.or_else(|| self.blocked_after_failure.clone())
     }
 
     pub(super) fn has_failed(&self, name: &str) -> bool {
@@ -308,20 +335,20 @@ impl StepStates {
 
     /// Returns the steps that have begun, and whose results have not reached the handler.
     pub(super) fn unfinished(&self) -> Vec<StepName> {
-        self.names(|progress| progress == Progress::Begun)
+        self.names(|progress| progress == StepProgress::Begun)
     }
 
-    fn names(&self, is_wanted: fn(Progress) -> bool) -> Vec<StepName> {
+    fn names(&self, is_wanted: fn(StepProgress) -> bool) -> Vec<StepName> {
         let wanted = self
-            .made
+            .created
             .values()
             .filter(|(_, progress)| is_wanted(*progress));
         wanted.map(|(name, _)| name.clone()).collect()
     }
 
     /// Returns the step of this name with its location in the code, if this attempt has created it.
-    pub(super) fn made(&self, name: &str) -> Option<&StepName> {
-        self.made.get(name).map(|(name, _)| name)
+    pub(super) fn created(&self, name: &str) -> Option<&StepName> {
+        self.created.get(name).map(|(name, _)| name)
     }
 
     pub(super) fn has_room_for(&self, bytes: usize) -> bool {
@@ -341,25 +368,14 @@ impl StepStates {
         stored + self.unconfirmed_bytes
     }
 
-    fn progress(&self, name: &str) -> Option<Progress> {
-        self.made.get(name).map(|(_, progress)| *progress)
+    fn progress(&self, name: &str) -> Option<StepProgress> {
+        self.created.get(name).map(|(_, progress)| *progress)
     }
 
-    fn set(&mut self, name: &StepName, progress: Progress) {
+    fn set(&mut self, name: &StepName, progress: StepProgress) {
         self.forget(name);
-        self.begun += usize::from(progress == Progress::Begun);
-        self.made
+        self.begun += usize::from(progress == StepProgress::Begun);
+        self.created
             .insert(name.text.clone(), (name.clone(), progress));
     }
-}
-
-/// Logs an error for a step that a spawned task starts after its attempt has ended, and returns the
-/// reason for refusing the step. The log is needed because nothing may be awaiting that task.
-pub(super) fn after_the_end(name: &StepName) -> &'static str {
-    tracing::error!(
-        "{name} was not begun, because its attempt has ended. If the attempt has completed the \
-         message, this call is never made. To prevent that, await each step in the handler, and \
-         each task that runs steps"
-    );
-    "its attempt has ended"
 }

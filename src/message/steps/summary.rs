@@ -1,7 +1,8 @@
 //! A summary of which calls to other services have, or may have, taken effect (S5.3).
 //!
-//! The engine builds it from the `StepContext` when the handler has ended, and adds it to errors
-//! and logs. An operator can then tell what to check at the provider.
+//! The engine adds it to errors and logs, so that an operator can tell what to check at the
+//! provider. It is read anew for each of them, because a task that the handler has spawned can still
+//! finish a step or take a downstream key after the handler has ended.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,9 +26,34 @@ pub(crate) struct StepSummary {
     /// Whether there may be calls that these lists do not show: a nested `run`, or a call with a
     /// downstream key.
     other_calls: bool,
+    /// Whether the handler may have called another service, or the record has a step's result.
+    pub(crate) has_called: bool,
+    /// Whether a `run` inside the handler has failed or was dropped, and may have taken effect.
+    pub(crate) has_failed_run: bool,
+    /// Whether a step may not call again (S11), also in a `run`.
+    pub(crate) has_overdue_step: bool,
 }
 
 impl StepSummary {
+    pub(crate) fn read(context: &StepContext) -> Self {
+        let no_result = without_result(context);
+        let done = context.done_steps().into_iter();
+        let (skipped, done) = done.partition(StepName::is_from_earlier_attempt);
+        let in_unreached_runs = context.unreached_run_steps();
+        let has_called = context.has_called();
+        context.with_state(|state| Self {
+            done,
+            skipped,
+            no_result,
+            in_unreached_runs,
+            hides_names: !context.shows_names,
+            other_calls: state.has_call_outside_steps(),
+            has_called,
+            has_failed_run: state.run_failure().is_some(),
+            has_overdue_step: state.overdue.is_some(),
+        })
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.done.is_empty()
             && self.skipped.is_empty()
@@ -81,48 +107,29 @@ impl fmt::Display for StepSummary {
     }
 }
 
-impl StepContext {
-    /// Collects which calls have, or may have, taken effect, for the attempt's errors and logs.
-    pub(crate) fn summary(&self) -> StepSummary {
-        let no_result = self.without_result();
-        let (skipped, done) = self
-            .done()
+/// Returns the steps that may have taken effect but have no saved result.
+fn without_result(context: &StepContext) -> Vec<StepName> {
+    let by_text = |name: StepName| (name.text.clone(), name);
+    let Some(step_states) = context.step_states() else {
+        return Vec::new();
+    };
+    let in_doubt = context.stored_names(labels::in_doubt(&step_states.stored));
+    let mut names = BTreeMap::from_iter(in_doubt.into_iter().map(by_text));
+    // A step writes its name to the record before its call. So an unfinished step whose name is
+    // missing has made no call. A step that has failed is named in the record even if its error
+    // was permanent, so it is removed here, and added again below if it can be retried.
+    let mut unfinished = step_states.unfinished();
+    if context.steps().is_some() {
+        unfinished.retain(|step| names.contains_key(&step.text));
+        names.retain(|name, _| !step_states.has_failed(name));
+    }
+    // This attempt's names replace those from the record, because they have a file and a line.
+    names.extend(
+        unfinished
             .into_iter()
-            .partition(StepName::is_from_earlier_attempt);
-        StepSummary {
-            done,
-            skipped,
-            no_result,
-            in_unreached_runs: self.unreached_run_steps(),
-            hides_names: !self.shows_names,
-            other_calls: self.has_taken_key() || self.has_run_with_effect(),
-        }
-    }
-
-    /// Returns the steps that may have taken effect but have no saved result.
-    fn without_result(&self) -> Vec<StepName> {
-        let by_text = |name: StepName| (name.text.clone(), name);
-        let Some(step_states) = self.step_states() else {
-            return Vec::new();
-        };
-        let in_doubt = labels::in_doubt(&step_states.stored).into_iter();
-        let mut names = BTreeMap::from_iter(in_doubt.map(|name| by_text(self.name(name, None))));
-        // A step writes its name to the record before its call. So an unfinished step whose name is
-        // missing has made no call. A step that has failed is named in the record even if its error
-        // was permanent, so it is removed here, and added again below if it can be retried.
-        let mut unfinished = step_states.unfinished();
-        if self.steps().is_some() {
-            unfinished.retain(|step| names.contains_key(&step.text));
-            names.retain(|name, _| !step_states.has_failed(name));
-        }
-        // This attempt's names replace those from the record, because they have a file and a line.
-        names.extend(
-            unfinished
-                .into_iter()
-                .chain(step_states.undecided())
-                .map(by_text),
-        );
-        names.retain(|name, _| !step_states.stored.contains_key(name));
-        names.into_values().collect()
-    }
+            .chain(step_states.undecided())
+            .map(by_text),
+    );
+    names.retain(|name, _| !step_states.stored.contains_key(name));
+    names.into_values().collect()
 }

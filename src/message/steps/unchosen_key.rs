@@ -1,4 +1,4 @@
-//! Refuses a `run` whose key would change in a redrive by SQS.
+//! Detects a `run` whose key would change in a redrive by SQS.
 //!
 //! Suppose that a service has the default key, and its handler commits an import in parts, each in a
 //! `run` under a downstream key. A redrive gives the message a new id, and with it new downstream keys.
@@ -6,8 +6,6 @@
 
 use std::collections::HashSet;
 use std::fmt;
-
-use super::StepContext;
 
 /// The length of a downstream key.
 const KEY_BYTES: usize = 64;
@@ -42,40 +40,23 @@ pub(super) struct UnchosenKey {
 }
 
 impl UnchosenKey {
+    #[cfg(feature = "sqs")]
+    pub(super) fn new(advice: &'static KeyAdvice) -> Self {
+        Self {
+            advice,
+            downstream_keys: HashSet::new(),
+        }
+    }
+
     pub(super) fn note(&mut self, downstream_key: &str) {
         self.downstream_keys.insert(downstream_key.to_owned());
     }
 
-    fn refusal(&self, key: &str) -> Option<String> {
-        let Self {
-            advice,
-            downstream_keys,
-        } = self;
-        let mut parts = (0..key.len()).filter_map(|start| key.get(start..start + KEY_BYTES));
-        parts.any(|part| downstream_keys.contains(part)).then(|| {
-            format!(
-                "the `run` call was not begun, because its key contains a downstream key and the \
-                 service has no key: a redrive by SQS gives a message a new id, and the `run` call \
-                 would take effect again. {advice}"
-            )
-        })
-    }
-}
-
-impl StepContext {
-    /// Notes that a redrive by SQS changes the downstream keys of this handler, although the user has
-    /// not chosen that.
-    #[cfg(feature = "sqs")]
-    pub(crate) fn lack_chosen_key(&self, advice: &'static KeyAdvice) {
-        let unchosen_key = UnchosenKey {
-            advice,
-            downstream_keys: HashSet::new(),
-        };
-        self.with_state(|state| state.unchosen_key = Some(unchosen_key));
-    }
-
-    /// Returns why a `run` may not have this key, if the key contains such a downstream key.
-    pub(super) fn why_key_is_unstable(&self, key: &str) -> Option<String> {
-        self.with_state(|state| state.unchosen_key.as_ref()?.refusal(key))
+    /// Returns the advice for the user if the key of a `run` contains one of the downstream keys.
+    pub(super) fn advice_for(&self, run_key: &str) -> Option<&'static KeyAdvice> {
+        let mut parts =
+            (0..run_key.len()).filter_map(|start| run_key.get(start..start + KEY_BYTES));
+        let is_unstable = parts.any(|part| self.downstream_keys.contains(part));
+        is_unstable.then_some(self.advice)
     }
 }

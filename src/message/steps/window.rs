@@ -2,16 +2,13 @@
 //!
 //! A repeated call is safe only while the provider remembers its downstream key. The step's label
 //! has the time of its first call. Once the step's *window* has passed since then, the step is
-//! *overdue*, and only an operator or a longer window lets it go on.
+//! *overdue*, and only an operator or a longer window lets it continue.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::{RecordedSteps, StepBlocked, StepContext, StepName, labels};
-use crate::message::HandlerError;
+use super::{Blocked, RecordedSteps, StepName, labels};
 use crate::runtime::mutex::locked;
-
-const HOUR: u64 = 60 * 60;
 
 /// An hour less than the day for which most providers remember a key.
 const DEFAULT: Duration = Duration::from_hours(23);
@@ -33,68 +30,24 @@ impl Window {
     pub(super) fn set(&self, window: Duration) {
         *locked(&self.0) = window;
     }
-}
 
-impl StepContext {
-    /// Refuses a step that has no result, if it has begun before and its window has closed.
-    pub(super) fn refuse_if_overdue(
-        &self,
-        step: &StepName,
-        window: Duration,
-    ) -> Result<(), HandlerError> {
-        let Some(steps) = self.steps() else {
-            return Ok(());
-        };
-        let Some(why) = why_overdue(steps, &step.text, window) else {
-            return Ok(());
-        };
-        let refusal = StepBlocked::for_now(format!(
-            "{step} has no result, and was not called again, because {why}. The provider may have \
-             forgotten the key, so ask it whether the call has taken effect. If so, store its answer \
-             with `lambda-idempotency resolve`; run `resolve --call-again` only if no step without \
-             a result has taken effect. If a repeat does no harm, deploy a longer window with \
-             `repeat_within`. More: docs/steps.md#when-a-call-is-repeated"
-        ));
-        for step_context in self.ancestors() {
-            step_context.with_state(|state| {
-                state.overdue.get_or_insert_with(|| refusal.clone());
-            });
+    /// Returns the error for a step without a result, if it has begun before and this window has
+    /// closed.
+    pub(super) fn overdue(&self, steps: &RecordedSteps, step: &StepName) -> Option<Blocked> {
+        let window = self.get();
+        if window == Duration::MAX {
+            return None;
         }
-        let error = self.refuse(refusal);
-        steps.step_states().fail(step, &error);
-        Err(error)
-    }
-
-    /// Returns the error of the first overdue step of this handler, or of a `run` inside it.
-    pub(crate) fn overdue_step(&self) -> Option<StepBlocked> {
-        self.with_state(|state| state.overdue.clone())
-    }
-}
-
-/// Returns why the window of the step `name` counts as closed, as the end of a sentence.
-fn why_overdue(steps: &RecordedSteps, name: &str, window: Duration) -> Option<String> {
-    if window == Duration::MAX {
-        return None;
-    }
-    let times = labels::times(&steps.step_states().stored, name)?;
-    let Some(opened) = times.allowed_again.max(times.first_call) else {
-        return Some(format!(
-            "the time of its first call is unknown, so its window of {} counts as over",
-            in_words(window)
-        ));
-    };
-    let age = Duration::from_secs(steps.now_seconds().saturating_sub(opened));
-    (age >= window).then(|| {
-        let window = in_words(window);
-        let age = in_words(age);
-        format!("its window of {window} opened {age} ago")
-    })
-}
-
-/// Writes a duration in whole hours, or in seconds if it is shorter than two hours.
-fn in_words(duration: Duration) -> String {
-    match duration.as_secs() {
-        seconds if seconds < 2 * HOUR => format!("{seconds} s"),
-        seconds => format!("{} hours", seconds / HOUR),
+        let times = labels::times(&steps.step_states().stored, &step.text)?;
+        let opened = times.allowed_again.max(times.first_call);
+        let age = opened.map(|opened| steps.now_seconds().saturating_sub(opened));
+        let age = age.map(Duration::from_secs);
+        // S11.2. Without a time, the window counts as closed.
+        let is_closed = age.is_none_or(|age| age >= window);
+        is_closed.then(|| Blocked::Overdue {
+            step: step.clone(),
+            window,
+            age,
+        })
     }
 }

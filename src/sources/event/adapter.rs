@@ -305,7 +305,7 @@ impl<B: Send + 'static> Adapter for EventAdapter<B> {
             return Either::Left(ready(Err(WorkError::NotRun(error))));
         }
         if self.lacks_chosen_key(&event) {
-            attempt.step_context.lack_chosen_key(&KEY_ADVICE);
+            attempt.step_context.note_unchosen_key(&KEY_ADVICE);
         }
         Either::Right(
             self.handler

@@ -15,7 +15,7 @@ use super::binding::BoundPart;
 use super::reply::Reply;
 use crate::engine::left;
 use crate::error::{
-    Cause, Error, ErrorKind, ObstacleKind, OwnerKind, Progress, RecordError, Refused,
+    BlockedStep, Cause, Error, ErrorKind, ObstacleKind, OwnerKind, Progress, RecordError,
 };
 
 /// The attempt that holds the key usually finishes long before its lease ends.
@@ -168,7 +168,7 @@ pub(super) fn failed(error: &Error, key: KeyOrigin, now: SystemTime, documentati
             "It is not known whether the request took effect. It has no idempotency key, so a \
              retry could repeat its effect.",
         ),
-        _ if steps.refused == Some(Refused::ResultLost) => (
+        _ if steps.blocked == Some(BlockedStep::ResultLost) => (
             StatusCode::INTERNAL_SERVER_ERROR,
             "The request has taken effect in part, and only the service's operator can complete it. Do not send it \
              with a new key.",

@@ -239,7 +239,7 @@ impl<B: Send + 'static> Adapter for SqsAdapter<B> {
         keys: &'a KeyAttributes,
     ) -> impl Future<Output = Result<Prepared, WorkError>> + Send {
         if self.lacks_chosen_key() {
-            attempt.step_context.lack_chosen_key(&KEY_ADVICE);
+            attempt.step_context.note_unchosen_key(&KEY_ADVICE);
         }
         self.handler
             .call(Message::for_attempt(body, delivery, attempt), keys)

@@ -22,6 +22,7 @@ use crate::engine::{self, AttemptReport, Success, WorkError};
 use crate::error::{Error, ErrorKind};
 use crate::idempotency::ParkedMark;
 use crate::key::KeySource;
+use crate::message::steps::Ended;
 use crate::message::{Attempt, Message, Source};
 use crate::protocol::fingerprint::{ChosenPart, Comparison, Fingerprint, Scheme};
 use crate::protocol::hash::sha256_hex;
@@ -458,36 +459,33 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
         };
         let message = Message::for_attempt(body, source, attempt);
         let outcome = self.handler.call(message, keys).await;
-        if let Some(parking) = &parking {
-            parking.note_calls(&step_context);
-        }
-        match (outcome, parking) {
-            (Err(WorkError::Handler(error)), Some(parking))
-                if error.is_permanent() && step_context.unsettled(&[]).is_none() =>
+        let Some(parking) = parking else {
+            return outcome;
+        };
+        // Open steps alone do not decide whether the record is parked, so they are left out here.
+        let ended = Ended::read(&step_context, Vec::new());
+        parking.note_calls(&ended);
+        match outcome {
+            Err(WorkError::Handler(error))
+                if error.is_permanent() && ended.unsettled().is_none() =>
             {
                 // S5. If a step's call has no known result, the record fails instead of being
                 // parked, because the next attempt may get that result. If there already was an
                 // earlier delivery, the record is parked anyway, so that it does not block its
                 // shard. An attempt that has only lost a race does not count (R4).
-                let open = step_context.end();
-                if !open.is_empty() && (is_rerun || !step_context.follows_another()) {
+                let open = step_context.close();
+                if !open.is_empty() && (is_rerun || !ended.follows_another) {
                     return Err(WorkError::Handler(error));
                 }
-                Ok(parking.park(
-                    engine::handler_failed(error, &[], &step_context),
-                    &step_context,
-                ))
+                Ok(parking.park(engine::handler_failed(error, &ended), &step_context))
             }
-            // A step that is overdue, or that the handler skips, would hold up its shard for ever.
+            // A step that is overdue, or that the handler skips, would hold up its shard forever.
             // A rerun leaves that decision to the next delivery (R4).
-            (outcome, Some(parking)) if !is_rerun => match step_context.stuck_step(outcome.is_ok())
-            {
-                Some(why) => {
-                    Ok(parking.park(Error::new(ErrorKind::Step, why.to_string()), &step_context))
-                }
+            outcome if !is_rerun => match ended.blocks_retries(outcome.is_ok()) {
+                Some(blocked) => Ok(parking.park(blocked.into(), &step_context)),
                 None => outcome,
             },
-            (outcome, _) => outcome,
+            outcome => outcome,
         }
     }
 

@@ -27,7 +27,7 @@ use crate::engine::{self, AttemptReport, Protection, Success, Surroundings};
 use crate::error::{Error, ErrorKind, Progress};
 use crate::idempotency::{Hints, KeyOrUnprotected, ParkedMark, Shared};
 use crate::json;
-use crate::message::steps::StepContext;
+use crate::message::steps::{Ended, StepContext, StepSummary};
 use crate::message::{Attempt, Origin, SourceKind};
 use crate::protocol::fingerprint::{Fingerprint, Fingerprints};
 use crate::protocol::hash::sha256;
@@ -121,22 +121,22 @@ impl ParkingContext {
     }
 
     /// Notes the calls of a handler that has ended, in case a later attempt parks the record.
-    pub(super) fn note_calls(&self, step_context: &StepContext) {
-        let has_called = step_context.may_have_called();
+    pub(super) fn note_calls(&self, ended: &Ended) {
         self.has_called_others
-            .fetch_or(has_called, Ordering::Relaxed);
+            .fetch_or(ended.may_have_called(), Ordering::Relaxed);
     }
 
     /// Returns the transaction that writes the record to the parking table, with `error` as the
     /// reason.
     pub(super) fn park(&self, error: Error, step_context: &StepContext) -> Prepared {
-        self.park_for(engine::with_summary(error, step_context), step_context)
+        let summary = StepSummary::read(step_context);
+        self.park_for(engine::with_summary(error, &summary), step_context)
     }
 
     /// Like `park`, for an error that already lists the handler's calls.
     fn park_for(&self, error: Error, step_context: &StepContext) -> Prepared {
-        let has_called_others =
-            step_context.may_have_called() || self.has_called_others.load(Ordering::Relaxed);
+        let has_called_others = Ended::read(step_context, Vec::new()).may_have_called()
+            || self.has_called_others.load(Ordering::Relaxed);
         let marked = |puts| self.write_set(puts, has_called_others);
         match &self.key {
             ParkedKey::Identity(key) => marked(self.puts(key, self.item(Some(key), error))),

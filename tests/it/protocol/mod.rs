@@ -8,7 +8,6 @@ mod done_before;
 mod leases;
 mod marker_apart;
 mod modes;
-mod races;
 #[cfg(all(
     feature = "dynamodb-streams",
     feature = "event",
@@ -17,7 +16,8 @@ mod races;
     feature = "kinesis",
     feature = "sqs-visibility"
 ))]
-mod refusals;
+mod obstacles;
+mod races;
 mod release;
 mod results;
 mod retention;

@@ -1,4 +1,4 @@
-//! What follows a refusal, for every obstacle and every source. The table is that of `docs/design.md`.
+//! What follows each obstacle, for every source. The table is that of `docs/design.md`.
 //!
 //! In each cell, a first message leaves the obstacle. A second message meets it, and a healthy message is behind that one.
 
@@ -76,7 +76,7 @@ impl Row {
             ("another payload, claimed", Obstacle::OtherClaim),
             ("another payload, with a step", Obstacle::OtherStep),
             ("another payload, completed", Obstacle::OtherCompleted),
-            ("a guard fails for good", Obstacle::Tie),
+            ("a guard fails permanently", Obstacle::Tie),
             ("versions without an order", Obstacle::Unordered),
             ("a parked key", Obstacle::ParkedKey),
         ];
