@@ -114,7 +114,7 @@ impl StepContext {
         // S4.9. A `run` of this handler has failed. That does not block the retry of an unfinished
         // `run`, because two such `run`s would each block the retry of the other.
         let after_failed_run = || match next {
-            StepOrRun::Run { earlier } if earlier >= Some(RunFailure::Permanent) => None,
+            StepOrRun::Run { earlier } if earlier.is_some_and(RunFailure::is_unfinished) => None,
             StepOrRun::Run { .. } | StepOrRun::Step(_) => {
                 let earlier = self.with_state(|state| state.run_failure())?.blocked()?;
                 Some(Blocked::after(next, earlier))
@@ -123,22 +123,25 @@ impl StepContext {
         let blocked = after_blocked_step()
             .or_else(after_dropped_step)
             .or_else(after_failed_run);
-        // S8.1. A step of this handler, or of one around it, has failed.
-        let Some(blocked) = blocked else {
-            return self.block_after_failed_step(next).map_or(Ok(()), Err);
+        let blocked = match (next, blocked) {
+            // S8.1. A step of this handler, or of one around it, has failed.
+            (_, None) => self.block_after_failed_step(next),
+            // A blocked `run` leaves no trace, so that the handler can still retry its failed `run`.
+            (StepOrRun::Run { .. }, blocked) => blocked,
+            // The handler may take a step's error for the provider's answer, so it may not continue.
+            // S8.1 applies as well, because it also keeps a surrounding handler from committing.
+            (StepOrRun::Step(_), Some(blocked)) => {
+                self.block(&blocked);
+                self.block_after_failed_step(next);
+                Some(blocked)
+            }
         };
-        // The handler may take a step's error for the provider's answer. So it may not continue,
-        // and neither may a handler around it that has a failed step.
-        if let StepOrRun::Step(_) = next {
-            self.block_after_failed_step(next);
-            self.block(&blocked);
-        }
-        Err(blocked)
+        blocked.map_or(Ok(()), Err)
     }
 
-    /// Blocks `next` if this handler, or one around it, has a failed step, and keeps the innermost
-    /// such handler from committing. A step that has failed itself may be repeated, unless a step of
-    /// a surrounding handler has failed, too.
+    /// Returns the error for `next` if this handler, or one around it, has a failed step. The innermost
+    /// such handler then can't commit. The retry of a failed step is blocked only by a failed step of a
+    /// surrounding handler.
     fn block_after_failed_step(&self, next: StepOrRun<'_>) -> Option<Blocked> {
         let is_retry = match next {
             StepOrRun::Step(step) => self.step_states()?.has_failed(&step.text),
@@ -193,10 +196,12 @@ impl StepContext {
         }
     }
 
-    /// Returns whether a step of this handler, or of an unfinished `run` inside it, has a result.
+    /// Returns whether a step of this handler, or of a failed `run` inside it, has a result.
     pub(super) fn has_result_here_or_in_run(&self) -> bool {
         self.has_result()
-            || self.with_state(|state| state.has_result_in_failed_run && state.has_unfinished_run())
+            || self.with_state(|state| {
+                state.has_result_in_failed_run && state.has_failed_run_with_step()
+            })
     }
 
     /// Returns the steps of earlier attempts that the handler has to reach before a new step (S9).

@@ -29,7 +29,7 @@ pub(crate) struct Ended {
     run_failure: Option<RunFailure>,
     /// Whether a step's call has failed with a temporary error, such as a timeout.
     has_undecided_step: bool,
-    /// Whether a step of the handler, or of an unfinished `run` inside it, has a result.
+    /// Whether a step of the handler, or of a failed `run` inside it, has a result.
     has_done_step: bool,
     /// The steps of earlier attempts that hold back new steps (S9).
     unreached: Vec<StepName>,
@@ -99,7 +99,7 @@ impl Ended {
         } else if !self.open.is_empty() {
             let error = Blocked::Skipped(self.open.clone()).to_string();
             Some(Unsettled::SkippedSteps { error })
-        } else if self.has_unanswered_call() || self.run_failure == Some(RunFailure::Temporary) {
+        } else if self.has_undecided_call() || self.run_failure == Some(RunFailure::Temporary) {
             // S8.3. The next attempt has to learn the outcome of the call, or to finish the `run`.
             Some(Unsettled::FailedCall)
         } else if (self.ignored_error()).is_some_and(|error| !error.is_permanent()) {
@@ -114,7 +114,7 @@ impl Ended {
         let open = if self.open.iter().any(StepName::is_from_earlier_attempt) {
             Some(OpenSteps::Skipped)
         } else {
-            (!self.open.is_empty() || self.has_unanswered_call()).then_some(OpenSteps::Begun)
+            (!self.open.is_empty() || self.has_undecided_call()).then_some(OpenSteps::Begun)
         };
         // The handler may have got an error of the crate in place of a provider's answer. It has not if
         // the closure of a `run` has only returned an error of its own.
@@ -167,7 +167,7 @@ impl Ended {
     }
 
     /// Returns whether a call has failed without the provider's answer, in a step or in a `run`.
-    fn has_unanswered_call(&self) -> bool {
+    fn has_undecided_call(&self) -> bool {
         self.has_undecided_step || self.run_failure == Some(RunFailure::Interrupted)
     }
 }

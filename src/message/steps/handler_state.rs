@@ -9,8 +9,9 @@ use super::unchosen_key::UnchosenKey;
 
 #[derive(Default)]
 pub(super) struct HandlerState {
-    /// The first error that the crate itself, and not a call, has returned for a step. Once this is
-    /// set, no call begins and nothing is committed, even if the handler ignores that error.
+    /// The error of the first blocked step. Once this is set, no call begins and nothing is
+    /// committed, even if the handler ignores that error. A step that only a failed step has blocked
+    /// does not count, because the failed step may be repeated (`StepStates::block_after_failure`).
     pub(super) blocked: Option<Blocked>,
     /// The error of the first step that may not call again (S11), also in a `run` inside this
     /// handler.
@@ -46,7 +47,7 @@ impl HandlerState {
     }
 
     /// Returns whether a `run` inside this handler has failed after it may have begun a step.
-    pub(super) fn has_unfinished_run(&self) -> bool {
+    pub(super) fn has_failed_run_with_step(&self) -> bool {
         self.run_failure().is_some_and(RunFailure::forbids_commit)
     }
 

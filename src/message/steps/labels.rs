@@ -146,7 +146,7 @@ pub(super) fn begun_entry(name: &str, first_call: Option<u64>) -> (String, Strin
 }
 
 /// Returns whether the attempt's own record says that the step `name` has begun. An entry that
-/// [`for_redrive`] has taken from a parked record does not count.
+/// [`for_reprocessing`] has taken from a parked record does not count.
 pub(super) fn has_begun_entry(stored: &StepResults, name: &str) -> bool {
     find_labels(stored, BEGUN, name).any(|(_, json)| *json == encode_value(name, StepEnd::Open))
 }
@@ -312,7 +312,7 @@ impl Record {
 /// examined the failure by then, so the `run` may skip the unfinished steps and `run`s (S10). Those
 /// steps are therefore marked as `StepEnd::Undecided`. Their labels keep their names, and so the
 /// times of S11.
-pub(super) fn for_redrive(mut stored: StepResults) -> StepResults {
+pub(super) fn for_reprocessing(mut stored: StepResults) -> StepResults {
     let [together, ended] = [TOGETHER, ENDED].map(|kind| [LABEL, kind].concat());
     let unfinished = possibly_applied(&stored).into_iter();
     let unfinished = BTreeMap::from_iter(unfinished.map(|name| (name, StepEnd::Undecided)));

@@ -12,7 +12,8 @@
 //! nothing is committed (S4). `window.rs` limits the time in which a call is repeated.
 //!
 //! Before its call, a step writes its name to the record, in an entry that `labels.rs` describes. A
-//! later attempt has to *reach* that step, by running a step of the same name (`waiting.rs`).
+//! later attempt has to *reach* that step, by running a step of the same name (`waiting.rs`,
+//! `deadlock.rs`).
 //!
 //! A `run` is a call to `Idempotency::run`. Inside a handler it passes the same gate
 //! (`nested_run.rs`), and `noted_runs.rs` makes a later attempt finish it. `parked_age.rs` keeps such a

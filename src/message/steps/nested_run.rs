@@ -232,10 +232,10 @@ impl Drop for OpenRun<'_> {
     }
 }
 
-/// Returns whether the closure of a `run` may depend on the result of a step: of its own, or of an
-/// unfinished `run` inside it.
+/// Returns whether the closure of a `run` may depend on the result of a step: of its own, or of a
+/// failed `run` inside it.
 fn may_depend_on_result(closure: &StepContext) -> bool {
-    closure.has_result() || closure.with_state(|state| state.has_unfinished_run())
+    closure.has_result() || closure.with_state(|state| state.has_failed_run_with_step())
 }
 
 fn read_closure(closure: &StepContext) -> Closure {

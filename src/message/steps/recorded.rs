@@ -118,7 +118,7 @@ impl RecordedSteps {
     pub(crate) fn resume(&self, stored: StepResults) {
         let mut step_states = self.step_states();
         step_states
-            .labels
+            .unsaved_bindings
             .retain(|(name, value)| stored.get(name) != Some(value));
         if !step_states.has_ended {
             step_states
@@ -143,7 +143,7 @@ impl RecordedSteps {
     pub(crate) fn belong_to_another(&self, stored: &StepResults) -> bool {
         let differs =
             |(name, own): &(String, String)| stored.get(name).is_some_and(|stored| stored != own);
-        self.step_states().labels.iter().any(differs)
+        self.step_states().unsaved_bindings.iter().any(differs)
     }
 
     /// Notes that this attempt continues a record that an earlier attempt has created.
@@ -163,7 +163,7 @@ impl RecordedSteps {
     pub(crate) fn inherit(&self, stored: StepResults, has_called_others: bool) {
         let mut step_states = self.step_states();
         step_states.waiting.unreached_parked = labels::named(&stored);
-        let mut stored = labels::for_redrive(stored);
+        let mut stored = labels::for_reprocessing(stored);
         stored.append(&mut step_states.stored);
         step_states.is_continued |= has_called_others || !stored.is_empty();
         step_states.stored = stored;
@@ -183,7 +183,7 @@ impl RecordedSteps {
         if let Some(stored) = step_states.stored.get(&name) {
             return *stored == value;
         }
-        step_states.labels.push((name, value));
+        step_states.unsaved_bindings.push((name, value));
         true
     }
 
@@ -249,7 +249,7 @@ impl RecordedSteps {
         name: &StepName,
         result: String,
     ) -> Result<String, HandlerError> {
-        let result = self.step_states().fitting(name, result);
+        let result = self.step_states().reserve_room(name, result);
         self.send(name.clone(), result).await.ok_or_else(|| {
             let problem =
                 format!("the attempt ended before {name} did, so its call may be repeated");
@@ -272,7 +272,7 @@ impl RecordedSteps {
             },
         };
         let mut first = finished(name.text.clone(), result, AfterWrite::Reply(reply));
-        let labels = self.step_states().labels.clone();
+        let labels = self.step_states().unsaved_bindings.clone();
         for (label, value) in labels {
             first = finished(label, value, AfterWrite::Record(Box::new(first)));
         }

@@ -31,6 +31,11 @@ impl RunFailure {
         self > Self::MaybeApplied
     }
 
+    /// Returns whether the `run` may have begun a step, and a retry of the `run` can finish it.
+    pub(super) fn is_unfinished(self) -> bool {
+        matches!(self, Self::Permanent | Self::Temporary | Self::Interrupted)
+    }
+
     /// Returns the error that blocks the handler's commit and its new calls.
     pub(super) fn blocked(self) -> Option<Blocked> {
         let fault = match self {

@@ -17,7 +17,7 @@ use crate::protocol::record::StepResults;
 
 /// The size limit of a record's `steps`, which holds the results and the labels (see `labels.rs`).
 /// It leaves 16 KB of DynamoDB's 400 KB for the other attributes, and for what
-/// [`StepStates::fitting`] does not count.
+/// [`StepStates::reserve_room`] does not count.
 const MAX_STORED_BYTES: usize = (400 - 16) * 1024;
 
 /// The size of the labels that do not count when a result is saved. A label about one step takes
@@ -74,13 +74,13 @@ pub(crate) struct StepStates {
     /// The properties of the request, such as its HTTP client, to which `RecordedSteps::bind` has
     /// tied the results, and which the record does not have yet. Each pair is an entry's name and
     /// value.
-    pub(super) labels: Vec<(String, String)>,
+    pub(super) unsaved_bindings: Vec<(String, String)>,
     /// The steps that the handler has created in this attempt, by name, and how far each has come.
     /// A step is removed if its call returns an error (see `failed`), or if it is dropped before it
     /// begins and has no saved result.
     created: BTreeMap<String, (StepName, StepProgress)>,
-    /// The number of steps in `created` whose progress is `Begun`.
-    begun: usize,
+    /// The number of steps in `created` whose progress is `Running`.
+    running: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -90,7 +90,7 @@ enum StepProgress {
     /// The step has a saved result, but the handler dropped the step before it began.
     Dropped,
     /// The step's call is running, or its result has not reached the handler yet.
-    Begun,
+    Running,
     /// The handler has received the step's result.
     Delivered,
 }
@@ -103,11 +103,12 @@ impl StepStates {
     }
 
     /// Notes that a step's future was dropped. A step that has not begun has made no call, so it
-    /// blocks the commit only if the record has a result for it (S4.2). Otherwise a handler that
-    /// always drops that step could never succeed after one failed attempt.
+    /// stays open only if the record has a result for it (S4.2). Otherwise a handler that always
+    /// drops that step could never succeed after one failed attempt. If an earlier attempt has begun
+    /// the step, it counts as skipped instead.
     pub(super) fn dropped(&mut self, name: &StepName, has_begun: bool) {
         match self.progress(&name.text) {
-            Some(StepProgress::Begun) if has_begun => {
+            Some(StepProgress::Running) if has_begun => {
                 self.abandoned.get_or_insert_with(|| name.clone());
             }
             Some(StepProgress::Created) if self.stored.contains_key(&name.text) => {
@@ -118,14 +119,15 @@ impl StepStates {
         }
     }
 
-    /// Returns a step that was dropped, and whose call may have taken effect.
+    /// Returns a step that the handler has dropped while it was running, or although the record has its
+    /// result (S4.6).
     pub(super) fn abandoned(&self) -> Option<StepName> {
         if self.is_in_test {
             return None;
         }
         let is_dropped = |name: &&String| self.progress(name) == Some(StepProgress::Dropped);
-        let replay = || self.created(self.stored.keys().rfind(is_dropped)?).cloned();
-        self.abandoned.clone().or_else(replay)
+        let with_result = || self.created(self.stored.keys().rfind(is_dropped)?).cloned();
+        self.abandoned.clone().or_else(with_result)
     }
 
     /// Notes that the handler has awaited a step. Returns `false` if the step is new, which means
@@ -185,7 +187,7 @@ impl StepStates {
         {
             return Err(Blocked::Limit(name.clone(), Limit::RecordFull));
         }
-        self.set(name, StepProgress::Begun);
+        self.set(name, StepProgress::Running);
         Ok(stored)
     }
 
@@ -194,7 +196,7 @@ impl StepStates {
     fn require_free(&self, name: &StepName) -> Result<(), Blocked> {
         let misuse = match self.progress(&name.text) {
             Some(StepProgress::Delivered) => Misuse::NameOfDoneStep,
-            Some(StepProgress::Begun) => Misuse::NameOfRunningStep,
+            Some(StepProgress::Running) => Misuse::NameOfRunningStep,
             Some(StepProgress::Created | StepProgress::Dropped) | None => return Ok(()),
         };
         Err(Blocked::Misuse(name.clone(), misuse))
@@ -209,11 +211,12 @@ impl StepStates {
             Err(_) if self.is_in_test => true,
             Err(blocked) => return Err(blocked),
         };
-        self.set(name, StepProgress::Begun);
+        self.set(name, StepProgress::Running);
         Ok(is_repeated)
     }
 
-    /// Notes that the call of a step has returned an error.
+    /// Notes that the call of a step has returned an error, or that the step is overdue, which means
+    /// that an earlier call has no result.
     pub(super) fn fail(&mut self, name: &StepName, error: &HandlerError) {
         self.forget(name);
         self.has_just_failed = true;
@@ -229,7 +232,7 @@ impl StepStates {
     /// Suppose that a step runs alone, and begins with just enough room for the largest result. That
     /// result has to be saved, because the call was made, even if the step has got labels in the
     /// meantime. So the step's own name does not count here, and neither do the first 6 KB of labels.
-    pub(super) fn fitting(&mut self, name: &StepName, result: String) -> String {
+    pub(super) fn reserve_room(&mut self, name: &StepName, result: String) -> String {
         let uncounted = self.stored_label_bytes().min(UNCOUNTED_LABEL_BYTES);
         let result = if self.used_bytes() - uncounted + result.len() <= MAX_STORED_BYTES {
             result
@@ -250,7 +253,7 @@ impl StepStates {
     /// again.
     pub(super) fn forget(&mut self, name: &StepName) {
         let before = self.created.remove(&name.text);
-        self.begun -= usize::from(matches!(before, Some((_, StepProgress::Begun))));
+        self.running -= usize::from(matches!(before, Some((_, StepProgress::Running))));
     }
 
     pub(super) fn deliver(&mut self, name: &StepName) {
@@ -269,20 +272,20 @@ impl StepStates {
     /// calls may have taken effect, but that it has skipped. Any such step forbids the commit
     /// (S4.3, S4.4, S10).
     pub(super) fn required_but_skipped(&self) -> BTreeSet<String> {
-        let mut required = labels::required(&self.stored, |name| self.knows(name));
+        let mut required = labels::required(&self.stored, |name| self.has_created(name));
         required.extend(self.waiting.unreached.iter().cloned());
-        required.retain(|name| !self.knows(name));
+        required.retain(|name| !self.has_created(name));
         required
     }
 
     /// Returns whether this attempt has created a step of this name, so that the step does not
     /// count as skipped. A step whose call has failed counts, too.
-    fn knows(&self, name: &str) -> bool {
+    fn has_created(&self, name: &str) -> bool {
         self.created.contains_key(name) || self.failed.contains_key(name)
     }
 
     pub(super) fn has_running_step(&self) -> bool {
-        self.begun > 0
+        self.running > 0
     }
 
     pub(super) fn delivered(&self) -> Vec<StepName> {
@@ -309,7 +312,7 @@ impl StepStates {
         failed.find(|name| {
             !matches!(
                 self.progress(&name.text),
-                Some(StepProgress::Begun | StepProgress::Delivered)
+                Some(StepProgress::Running | StepProgress::Delivered)
             )
         })
     }
@@ -335,7 +338,7 @@ impl StepStates {
 
     /// Returns the steps that have begun, and whose results have not reached the handler.
     pub(super) fn unfinished(&self) -> Vec<StepName> {
-        self.names(|progress| progress == StepProgress::Begun)
+        self.names(|progress| progress == StepProgress::Running)
     }
 
     fn names(&self, is_wanted: fn(StepProgress) -> bool) -> Vec<StepName> {
@@ -374,7 +377,7 @@ impl StepStates {
 
     fn set(&mut self, name: &StepName, progress: StepProgress) {
         self.forget(name);
-        self.begun += usize::from(progress == StepProgress::Begun);
+        self.running += usize::from(progress == StepProgress::Running);
         self.created
             .insert(name.text.clone(), (name.clone(), progress));
     }

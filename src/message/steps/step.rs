@@ -3,6 +3,10 @@
 //! [`OpenStep::result`] checks that the step may begin, and looks for a saved result. If there is none,
 //! it makes the call and waits until the result is saved. In both cases the handler gets the value
 //! that is decoded from the stored text, so all attempts see the same value (S2).
+//!
+//! Every step has to stand outside of other steps, wait for the steps of earlier attempts, and have
+//! time, a valid name and room (`RecordedSteps::begin`). A step that has to call also needs an open
+//! window, and passes the gate before and after it writes its name (`prepare_call`).
 
 use std::future::poll_fn;
 use std::panic::Location;
