@@ -11,12 +11,12 @@ use lambda_idempotency::{Claim, Outcome, Reason};
 
 use super::cases::{CallSite, Case, Injection, ObservedRequest, Trace, denied};
 use super::differences::Tables;
-use super::gaps::REFUSED;
 use super::report::{
     BY_VERSION, DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM, SHARED_TABLES, shows_history,
 };
 use super::timeline::Timeline;
 use crate::sandbox::deliveries::Answer;
+use crate::sandbox::invocation_error::InvocationErrorKind;
 use crate::wire::outage::{Plan, RUN};
 use crate::wire::{CallFault, Which};
 use crate::{Deliveries, Fault, Request, Sandbox};
@@ -43,7 +43,7 @@ fn within(timeout: Duration, fault: &Fault) -> Fault {
 }
 
 fn has_failure(end: &Deliveries) -> bool {
-    matches!(&end.answer, Answer::Other(_, failed) if !failed.is_empty())
+    matches!(&end.answer, Answer::Other { failures, .. } if !failures.is_empty())
         || has_outcome(end, Outcome::Failed)
 }
 
@@ -210,13 +210,13 @@ impl CaseLog {
 
     /// Returns the likely cause if no delivery has sent a request or reported an outcome.
     pub(super) fn why_nothing_ran(&self) -> Option<&'static str> {
-        let mentions = |mark| self.history.iter().any(|end| end.answer.mentions(mark));
+        let has_error = |kind| self.history.iter().any(|end| end.answer.has_error(kind));
         let is_empty = |end: &Deliveries| end.sent().is_empty() && end.reports().is_empty();
         if !self.history.iter().all(is_empty) {
             None
-        } else if mentions(DOES_NOT_FIT) {
+        } else if has_error(InvocationErrorKind::Undecodable) {
             Some(DOES_NOT_FIT)
-        } else if mentions(REFUSED) {
+        } else if has_error(InvocationErrorKind::Rejected) {
             Some(NOT_ROUTED)
         } else {
             Some(OTHER_SANDBOX)

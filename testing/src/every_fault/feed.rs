@@ -386,7 +386,11 @@ impl Feed<'_> {
                 ..
             } => {
                 for (ids, answer) in ids.iter_mut().zip(answers) {
-                    if let Answer::Other(Value::Array(responses), _) = answer {
+                    if let Answer::Other {
+                        response: Value::Array(responses),
+                        ..
+                    } = answer
+                    {
                         for (id, response) in ids.iter().zip(responses) {
                             queue.change_body(id, |event| records::coming_back(event, response));
                         }
@@ -428,7 +432,7 @@ impl Feed<'_> {
                 }
                 for (batch, answer) in batches.iter().zip(answers) {
                     let response = match answer {
-                        Answer::Other(response, _) => Some(response),
+                        Answer::Other { response, .. } => Some(response),
                         _ => None,
                     };
                     if stream.finish_or_pause(batch, response) && pauses.is_some() {

@@ -12,13 +12,8 @@ use serde_json::Value;
 use super::cases::{Case, ObservedRequest};
 use super::optimistic_locks;
 use crate::Deliveries;
+use crate::sandbox::invocation_error::InvocationErrorKind;
 use crate::wire::Sent;
-
-/// Marks the answer of an invocation that has panicked.
-pub(super) const PANICKED: &str = "the function panicked";
-
-/// Marks the answer to a request that a client would not send again.
-pub(super) const REFUSED: &str = "refused with status";
 
 macro_rules! gaps {
     ($($(#[$doc:meta])* $name:ident: $text:literal,)*) => {
@@ -191,16 +186,19 @@ impl Gaps {
 
     /// Notes the gaps that show in a case's answers and outcomes.
     pub(super) fn note_answers(&self, case: &Case, history: &[Deliveries]) {
-        let shows = |reason, mark| {
+        let shows = |reason, kind| {
             history.iter().any(|end| {
                 let mut reports = end.reports().iter().chain(end.overtaken());
-                reports.any(|report| report.reason == Some(reason)) || end.answer.mentions(mark)
+                reports.any(|report| report.reason == Some(reason)) || end.answer.has_error(kind)
             })
         };
-        self.note(Gap::Refused, shows(Reason::Parked, REFUSED));
+        self.note(
+            Gap::Refused,
+            shows(Reason::Parked, InvocationErrorKind::Rejected),
+        );
         self.note(
             Gap::Panicked,
-            case.crash_at_a_call().is_none() && shows(Reason::Panic, PANICKED),
+            case.crash_at_a_call().is_none() && shows(Reason::Panic, InvocationErrorKind::Panicked),
         );
         let ids = |outcome| -> BTreeSet<_> {
             let reports = history.iter().flat_map(Deliveries::reports);

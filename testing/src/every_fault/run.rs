@@ -13,6 +13,7 @@ use super::case_log::CaseLog;
 use super::cases::Injection;
 use super::timeout::supervise;
 use crate::sandbox::deliveries::Answer;
+use crate::sandbox::invocation_error::InvocationError;
 use crate::wire::Halted;
 use crate::{Sandbox, sqs};
 
@@ -77,7 +78,7 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
             }
             Ok(_) if is_doubled => {
                 let lost = "two functions ran, and their responses are lost";
-                vec![Answer::Error(lost.to_owned()); events.len()]
+                vec![Answer::Error(InvocationError::other(lost)); events.len()]
             }
             Ok(answers) if !matches!(injection, Some(Injection::NoResponse(_))) => answers,
             _ => {

@@ -16,12 +16,13 @@ use serde_json::Value;
 
 use super::cases::Sender;
 use super::feed::{Input, Messages};
-use super::gaps::{Gap, REFUSED};
+use super::gaps::Gap;
 use super::report::DOES_NOT_FIT;
 use super::subject::Test;
 use super::warm::Warm;
 use super::{Cases, EveryFault, copies, records};
 use crate::sandbox::deliveries::Answer;
+use crate::sandbox::invocation_error::{InvocationError, InvocationErrorKind};
 use crate::sandbox::snapshot::Snapshot;
 use crate::{Mode, Sandbox, SqsMessage, Stream, TestError, sqs};
 
@@ -244,9 +245,13 @@ impl EveryFault {
             Ok(move |event: Value, context: Context| {
                 let response = invoke(service.clone(), event.to_string(), context);
                 async {
-                    response.await.map_or_else(Answer::Error, |response| {
-                        Answer::Other(response, Vec::new())
-                    })
+                    response
+                        .await
+                        .map_or_else(Answer::Error, |response| Answer::Other {
+                            response,
+                            failures: Vec::new(),
+                            errors: Vec::new(),
+                        })
                 }
             })
         };
@@ -377,7 +382,7 @@ pub(super) async fn send_request<S, B, R>(
     service: Warm<S>,
     mut request: Request<B>,
     context: Context,
-) -> Result<Value, String>
+) -> Result<Value, InvocationError>
 where
     S: Service<Request<B>, Response = Response<R>, Error: Display>,
 {
@@ -405,13 +410,13 @@ fn renew_retried_requests(sandbox: &Sandbox, batch: &mut Value) {
 
 /// Runs one invocation for each message of a batch, all at the same time. The answer lists the
 /// messages whose invocations have failed, so that the queue delivers them again.
-async fn invoke_per_message<Fut>(
+pub(super) async fn invoke_per_message<Fut>(
     batch: Value,
     context: Context,
     invoke: impl Fn(String, Context) -> Fut,
 ) -> Answer
 where
-    Fut: Future<Output = Result<Value, String>>,
+    Fut: Future<Output = Result<Value, InvocationError>>,
 {
     let records = batch["Records"].as_array().cloned().unwrap_or_default();
     let ids = sqs::message_ids(&records);
@@ -427,20 +432,38 @@ where
     }));
     let mut responses = Vec::new();
     let mut failures = Vec::new();
+    let mut errors = Vec::new();
     for ((id, end), body) in ids.into_iter().zip(invocations.await).zip(&bodies) {
         let end = end.and_then(|response| through_gateway(body, response));
-        let is_done = end.as_ref().is_ok_and(|response| {
-            records::failures(response).is_empty() || !records::is_polled(body)
-        });
-        failures.extend((!is_done).then_some(id));
-        responses.push(end.unwrap_or_else(|error| format!("not done: {error}").into()));
+        if let Err(error) = &end {
+            errors.push(error.kind);
+        }
+        match end {
+            Ok(response) => {
+                if !records::failures(&response).is_empty() && records::is_polled(body) {
+                    failures.push(id);
+                }
+                responses.push(response);
+            }
+            Err(error) if error.kind == InvocationErrorKind::Rejected => {
+                responses.push(error.to_string().into());
+            }
+            Err(error) => {
+                failures.push(id);
+                responses.push(format!("not done: {error}").into());
+            }
+        }
     }
-    Answer::Other(responses.into(), failures)
+    Answer::Other {
+        response: responses.into(),
+        failures,
+        errors,
+    }
 }
 
 /// Judges the response to a gateway's event by its HTTP status, as a client does. The response to
 /// any other event is returned unchanged.
-fn through_gateway(event: &str, response: Value) -> Result<Value, String> {
+fn through_gateway(event: &str, response: Value) -> Result<Value, InvocationError> {
     match response["statusCode"].as_u64() {
         Some(status) if copies::request_context(event).is_some() => {
             let has_retry_after = copies::header(&response, "retry-after").is_some();
@@ -451,25 +474,42 @@ fn through_gateway(event: &str, response: Value) -> Result<Value, String> {
 }
 
 /// Invokes a function with JSON, as the Lambda runtime does.
-async fn invoke<S, E>(service: Warm<S>, event: String, context: Context) -> Result<Value, String>
+async fn invoke<S, E>(
+    service: Warm<S>,
+    event: String,
+    context: Context,
+) -> Result<Value, InvocationError>
 where
     S: Service<LambdaEvent<E>, Response: Serialize, Error: Display>,
     E: DeserializeOwned,
 {
-    let payload =
-        serde_json::from_str(&event).map_err(|error| format!("{DOES_NOT_FIT}: {error}"))?;
+    let payload = decode_event(&event)?;
     let response = service.call(LambdaEvent::new(payload, context)).await?;
     // Serialize to text first, because `serde_json::to_value` refuses a large `u128`.
     let response = serde_json::to_string(&response).and_then(|text| serde_json::from_str(&text));
-    response.map_err(|error| error.to_string())
+    response.map_err(InvocationError::other)
 }
 
-/// Returns the text of an HTTP response. The text is an error if a client would send its request
-/// again after this status.
-fn final_status(status: u64, has_retry_after: bool, text: String) -> Result<Value, String> {
+pub(super) fn decode_event<E: DeserializeOwned>(event: &str) -> Result<E, InvocationError> {
+    serde_json::from_str(event).map_err(|error| {
+        let message = format!("{DOES_NOT_FIT}: {error}");
+        InvocationError::new(InvocationErrorKind::Undecodable, message)
+    })
+}
+
+/// Returns the text of an HTTP response, as an error if the status is 400 or higher. A client sends
+/// its request again after such an error, unless it is `Rejected`.
+fn final_status(
+    status: u64,
+    has_retry_after: bool,
+    text: String,
+) -> Result<Value, InvocationError> {
     match (status, has_retry_after) {
-        (408 | 429 | 500.., _) | (409, true) => Err(text),
-        (400.., _) => Ok(format!("{REFUSED} {text}").into()),
+        (408 | 429 | 500.., _) | (409, true) => Err(InvocationError::other(text)),
+        (400.., _) => Err(InvocationError::new(
+            InvocationErrorKind::Rejected,
+            format!("refused with status {text}"),
+        )),
         _ => Ok(text.into()),
     }
 }

@@ -50,7 +50,7 @@ impl Timeline {
             }
             (Answer::Error(error), _) => Some(format!("the invocation fails: {error}")),
             // The response of an SQS service only repeats the outcomes.
-            (Answer::Other(response, _), _) => Some(format!("the response is {response}")),
+            (Answer::Other { response, .. }, _) => Some(format!("the response is {response}")),
             (Answer::Response(_) | Answer::None, _) => None,
         };
         let earlier = self

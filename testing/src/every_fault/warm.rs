@@ -10,8 +10,8 @@ use futures_util::FutureExt as _;
 use lambda_runtime::Service;
 use serde_json::Value;
 
-use super::gaps::PANICKED;
 use super::verdict;
+use crate::sandbox::invocation_error::{InvocationError, InvocationErrorKind};
 
 /// A service that its clones share.
 #[derive(Clone)]
@@ -44,20 +44,22 @@ impl<S> Warm<S> {
     }
 
     /// Runs one invocation.
-    pub(super) async fn call<R>(self, request: R) -> Result<S::Response, String>
+    pub(super) async fn call<R>(self, request: R) -> Result<S::Response, InvocationError>
     where
         S: Service<R, Error: Display>,
     {
-        let text = |error: S::Error| error.to_string();
         let work = async move {
             poll_fn(|context| self.service().poll_ready(context))
                 .await
-                .map_err(text)?;
+                .map_err(InvocationError::other)?;
             let response = self.service().call(request);
-            response.await.map_err(text)
+            response.await.map_err(InvocationError::other)
         };
         // The runtime reports a panic as the error of its invocation.
         let end = AssertUnwindSafe(work).catch_unwind().await;
-        end.unwrap_or_else(|panic| Err(format!("{PANICKED}: {}", verdict::panic_message(&*panic))))
+        end.unwrap_or_else(|panic| {
+            let message = format!("the function panicked: {}", verdict::panic_message(&*panic));
+            Err(InvocationError::new(InvocationErrorKind::Panicked, message))
+        })
     }
 }

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::Sandbox;
 use super::data::{Item, advice_for_table};
+use super::invocation_error::{InvocationError, InvocationErrorKind};
 use crate::reports::Reported;
 use crate::wire::{Fault, Request, Sent};
 
@@ -41,9 +42,15 @@ pub struct Deliveries {
 pub(crate) enum Answer {
     /// The response of an SQS service, with the ids of the messages that are not done.
     Response(Vec<String>),
-    /// The response for another source, and the ids of the events or requests that are not done.
-    Other(Value, Vec<String>),
-    Error(String),
+    /// The response for another source.
+    Other {
+        response: Value,
+        /// The ids of the events or requests that are not done.
+        failures: Vec<String>,
+        /// The kinds of the errors that `response` describes, if it combines invocations.
+        errors: Vec<InvocationErrorKind>,
+    },
+    Error(InvocationError),
     /// There is no answer, because the function crashed or stalled.
     None,
 }
@@ -60,7 +67,7 @@ impl Answer {
                 let failures = response.batch_item_failures.into_iter();
                 Self::Response(failures.map(|failure| failure.item_identifier).collect())
             }
-            Err(error) => Self::Error(error.to_string()),
+            Err(error) => Self::Error(InvocationError::other(error)),
         }
     }
 
@@ -69,25 +76,33 @@ impl Answer {
         let each = answers.iter().map(|answer| match answer {
             Self::Response(failures) if failures.is_empty() => Some("all done".into()),
             Self::Response(failures) => Some(format!("not done: {}", failures.join(", ")).into()),
-            Self::Other(response, _) => Some(response.clone()),
-            Self::Error(error) => Some(error.as_str().into()),
+            Self::Other { response, .. } => Some(response.clone()),
+            Self::Error(error) => Some(error.to_string().into()),
             Self::None => None,
         });
         let all: Option<Vec<Value>> = each.collect();
-        all.map_or(Self::None, |all| Self::Other(all.into(), Vec::new()))
+        all.map_or(Self::None, |all| Self::Other {
+            response: all.into(),
+            failures: Vec::new(),
+            errors: answers.iter().flat_map(Self::errors).copied().collect(),
+        })
     }
 
-    pub(crate) fn mentions(&self, text: &str) -> bool {
+    pub(crate) fn has_error(&self, kind: InvocationErrorKind) -> bool {
+        self.errors().contains(&kind)
+    }
+
+    fn errors(&self) -> &[InvocationErrorKind] {
         match self {
-            Self::Error(error) => error.contains(text),
-            Self::Other(response, _) => response.to_string().contains(text),
-            Self::Response(_) | Self::None => false,
+            Self::Error(error) => std::slice::from_ref(&error.kind),
+            Self::Other { errors, .. } => errors,
+            Self::Response(_) | Self::None => &[],
         }
     }
 
     pub(crate) fn brings_back(&self, id: &str) -> bool {
         match self {
-            Self::Response(failures) | Self::Other(_, failures) => {
+            Self::Response(failures) | Self::Other { failures, .. } => {
                 failures.iter().any(|failed| failed == id)
             }
             Self::Error(_) | Self::None => true,
@@ -96,7 +111,7 @@ impl Answer {
 
     /// Returns whether the invocation returned a response that lists no failure.
     pub(crate) fn is_done(&self) -> bool {
-        matches!(self, Self::Response(failures) | Self::Other(_, failures) if failures.is_empty())
+        matches!(self, Self::Response(failures) | Self::Other { failures, .. } if failures.is_empty())
     }
 }
 
@@ -279,7 +294,7 @@ impl fmt::Debug for Deliveries {
             Answer::Response(failures) => {
                 writeln!(f, "  response: not done are {}", failures.join(", "))?;
             }
-            Answer::Other(response, _) => writeln!(f, "  response: {response}")?,
+            Answer::Other { response, .. } => writeln!(f, "  response: {response}")?,
             Answer::Error(error) => writeln!(f, "  the invocation failed: {error}")?,
             Answer::None
                 if self

@@ -9,6 +9,7 @@ pub(crate) mod data;
 mod deliver;
 pub(crate) mod deliveries;
 mod history;
+pub(crate) mod invocation_error;
 mod numbers;
 #[cfg(feature = "outbox")]
 mod outbox;

@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use futures_util::FutureExt as _;
 use http::{Request, Response};
 use lambda_idempotency::SqsService;
-use lambda_runtime::{LambdaEvent, Service, service_fn};
+use lambda_runtime::{LambdaEvent, Service};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -29,10 +29,13 @@ use self::file::{Recording, Source};
 use self::inputs::RecordedRequest;
 use self::player::{Function, Player, SetUp};
 use self::problem::{Finding, Problem};
-use super::sources::{invoke_each, invoke_with_batch, send_request};
+use super::sources::{
+    decode_event, invoke_each, invoke_per_message, invoke_with_batch, send_request,
+};
 use super::terminal;
 use super::warm::Warm;
 use crate::failure::Failure;
+use crate::sandbox::invocation_error::InvocationError;
 use crate::{Mode, Sandbox, SqsMessage, Stream, TestError};
 
 const ADD_RECORDING: &str = "ADD_RECORDING";
@@ -182,17 +185,23 @@ impl Recordings {
     {
         let requests = &Vec::from_iter(requests);
         let inputs = inputs::from_requests(requests)?;
-        let function = |sandbox| {
+        let set_up = |sandbox: Sandbox, _| -> Result<Function<'_>, TestError> {
             let service = Warm::new(function(sandbox)?);
-            Ok(service_fn(move |event: LambdaEvent<RecordedRequest>| {
+            let send = move |event: String, context| {
                 let service = service.clone();
                 async move {
-                    let request = event.payload.into_request(requests)?;
-                    send_request(service, request, event.context).await
+                    let recorded: RecordedRequest = decode_event(&event)?;
+                    let request = recorded
+                        .into_request(requests)
+                        .map_err(InvocationError::other)?;
+                    send_request(service, request, context).await
                 }
+            };
+            Ok(Box::new(move |batch, context| {
+                invoke_per_message(batch, context, send.clone()).boxed_local()
             }))
         };
-        self.check_events(Source::Requests, function, inputs).await
+        self.check(Source::Requests, inputs, Box::new(set_up)).await
     }
 
     async fn check_events<S, E>(

@@ -20,12 +20,12 @@ use super::tables::{self, Items};
 use crate::clock::millis;
 use crate::every_fault::cases::{Case, FollowUp, ObservedRequest, Order};
 use crate::every_fault::feed::{Input, Messages};
-use crate::every_fault::gaps::REFUSED;
 use crate::every_fault::receives::Receives;
 use crate::every_fault::run;
 use crate::every_fault::subject::Test;
 use crate::failure::Failure;
 use crate::sandbox::deliveries::Answer;
+use crate::sandbox::invocation_error::InvocationErrorKind;
 use crate::sandbox::snapshot::Snapshot;
 use crate::{Deliveries, Fault, Mode, Reported, Request, Sandbox, TestError};
 
@@ -285,7 +285,7 @@ fn describe_rejection(number: usize, is_done: bool, deliveries: &[Deliveries]) -
         "parks"
     } else if reports.any(|report| report.outcome == Outcome::Skipped) {
         "skips"
-    } else if last.answer.mentions(REFUSED) {
+    } else if last.answer.has_error(InvocationErrorKind::Rejected) {
         "refuses"
     } else {
         return None;
@@ -301,11 +301,11 @@ fn describe_rejection(number: usize, is_done: bool, deliveries: &[Deliveries]) -
         text += &format!("\n  error: {error}");
     }
     match &last.answer {
-        Answer::Other(responses, _) if verb != "parks" && verb != "skips" => {
-            text += &format!("\n  response: {}", responses[0]);
+        Answer::Other { response, .. } if verb != "parks" && verb != "skips" => {
+            text += &format!("\n  response: {}", response[0]);
         }
         Answer::Error(error) => text += &format!("\n  response: {error}"),
-        Answer::Other(..) | Answer::Response(_) | Answer::None => {}
+        Answer::Other { .. } | Answer::Response(_) | Answer::None => {}
     }
     Some(text)
 }
