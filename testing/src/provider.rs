@@ -106,7 +106,7 @@ impl Provider {
         let point = |side| CallPoint::fallible(side, name);
 
         if !self.wire.passes(point(Side::Before)) || self.wire.fails_call() {
-            note("FAULT: the connection is refused, and the call has no effect".to_owned());
+            self.wire.note_event(|| Event::refused_call(name, &key));
             return Err(io::Error::new(
                 io::ErrorKind::ConnectionRefused,
                 "the provider refused the connection",

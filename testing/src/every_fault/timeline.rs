@@ -34,7 +34,7 @@ struct Section {
     has_copy: bool,
     events: Vec<Event>,
     /// A line that says how the invocation ended, or `None` if that adds nothing to the events.
-    end: Option<String>,
+    end: Option<Line>,
 }
 
 impl Timeline {
@@ -45,12 +45,16 @@ impl Timeline {
         injection: Option<&Injection>,
     ) {
         let end = match (answer, injection) {
-            (_, Some(Injection::NoResponse(_))) => {
-                Some("FAULT: the function crashes before its response".to_owned())
+            (_, Some(Injection::NoResponse(_))) => Some(Line::Fault(
+                "FAULT: the function crashes before its response".to_owned(),
+            )),
+            (Answer::Error(error), _) => {
+                Some(Line::Plain(format!("the invocation fails: {error}")))
             }
-            (Answer::Error(error), _) => Some(format!("the invocation fails: {error}")),
             // The response of an SQS service only repeats the outcomes.
-            (Answer::Other { response, .. }, _) => Some(format!("the response is {response}")),
+            (Answer::Other { response, .. }, _) => {
+                Some(Line::Plain(format!("the response is {response}")))
+            }
             (Answer::Response(_) | Answer::None, _) => None,
         };
         let earlier = self
@@ -70,7 +74,7 @@ impl Timeline {
     pub(super) fn calls(&self) -> impl Iterator<Item = [&str; 3]> {
         let events = self.0.iter().flat_map(|section| &section.events);
         events.filter_map(|event| match event {
-            Event::Call { name, key, end } => Some([name, key, end].map(String::as_str)),
+            Event::Call { name, key, end, .. } => Some([name, key, end].map(String::as_str)),
             _ => None,
         })
     }
@@ -133,6 +137,8 @@ impl Timeline {
 enum Line {
     Heading(String),
     Plain(String),
+    /// A line that describes an injected fault.
+    Fault(String),
     /// The outcome of a failed message, and its error.
     Failure(String, String),
 }
@@ -153,9 +159,8 @@ impl fmt::Display for Timeline {
                     Some(format!("    {end}: {error}"))
                 }
                 Line::Failure(end, _) => is_kept.then(|| format!("    {end}, with the same error")),
-                Line::Plain(text) => {
-                    (is_kept || text.contains("FAULT: ")).then(|| format!("    {text}"))
-                }
+                Line::Plain(text) => is_kept.then(|| format!("    {text}")),
+                Line::Fault(text) => Some(format!("    {text}")),
             };
             match &text {
                 Some(text) => write!(f, "\n{text}")?,
@@ -180,13 +185,14 @@ impl Section {
                 "(the producer has sent a message again, with the same body and a new message id)";
             lines.insert(0, Line::Plain(text.to_owned()));
         }
-        lines.extend(self.end.clone().map(Line::Plain));
+        lines.extend(self.end.clone());
         // Merge repeated lines, because the retries of a request during an outage would fill the
         // screen.
         let once = lines
             .chunk_by(|line, next| line == next)
             .map(|same| match same {
                 [Line::Plain(text), _, ..] => Line::Plain(format!("{text} ({} times)", same.len())),
+                [Line::Fault(text), _, ..] => Line::Fault(format!("{text} ({} times)", same.len())),
                 _ => same[0].clone(),
             });
         once.collect()
@@ -230,7 +236,7 @@ impl Names {
     fn describe_event(&self, event: &Event) -> Option<Line> {
         let text = match event {
             Event::Request(sent) => self.request(sent)?,
-            Event::Call { name, key, end } => {
+            Event::Call { name, key, end, .. } => {
                 format!(
                     "{} calls {name:?} with the key {:?} -> {end}",
                     self.caller(key),
@@ -243,7 +249,11 @@ impl Names {
             Event::Crash(point) => format!("FAULT: the function crashes {point}"),
             Event::End(report) => return Some(self.end(report)),
         };
-        Some(Line::Plain(text))
+        Some(if event.is_fault() {
+            Line::Fault(text)
+        } else {
+            Line::Plain(text)
+        })
     }
 
     /// Returns the message and the step that a downstream key was made for, or "the handler" if the

@@ -13,6 +13,8 @@ pub(crate) enum Event {
         key: String,
         /// The answer or the error, as text.
         end: String,
+        /// Whether an injected fault kept the call from taking effect.
+        is_fault: bool,
     },
     /// The last call took effect, but the handler got a timeout instead of its answer.
     TimedOut,
@@ -28,6 +30,27 @@ impl Event {
             name: name.to_owned(),
             key: key.to_owned(),
             end,
+            is_fault: false,
+        }
+    }
+
+    /// Returns a call whose connection an injected fault has refused.
+    pub(crate) fn refused_call(name: &str, key: &str) -> Self {
+        Self::Call {
+            name: name.to_owned(),
+            key: key.to_owned(),
+            end: "FAULT: the connection is refused, and the call has no effect".to_owned(),
+            is_fault: true,
+        }
+    }
+
+    /// Returns whether the event is an injected fault, or has met one.
+    pub(crate) fn is_fault(&self) -> bool {
+        match self {
+            Self::Request(sent) => sent.fault.is_some(),
+            Self::Call { is_fault, .. } => *is_fault,
+            Self::TimedOut | Self::Crash(_) => true,
+            Self::End(_) => false,
         }
     }
 }
