@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn months_years_and_negative_durations_are_refused() {
+    fn months_years_and_negative_durations_are_rejected() {
         for text in ["1M", "1mo", "P1M", "1y", "-7d", "7d ago", "12h1d", "7", ""] {
             assert!(parse_duration(text).is_err(), "{text}");
         }

@@ -12,7 +12,7 @@ use lambda_idempotency::internal::{SetupFault, StoreError};
 pub(crate) struct Failure {
     /// Says what is wrong, where, and what to do.
     pub(crate) sentence: String,
-    /// What is wrong with the user's credentials, if AWS has refused a request because of them.
+    /// What is wrong with the user's credentials, if AWS has rejected a request because of them.
     credentials: Option<Credentials>,
 }
 

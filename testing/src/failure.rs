@@ -38,7 +38,7 @@ impl Failure {
     }
 
     /// Returns an error with `text`, followed by the code and the message of DynamoDB's error.
-    pub(crate) fn refused<E>(text: impl fmt::Display, error: &SdkError<E>) -> TestError
+    pub(crate) fn rejected<E>(text: impl fmt::Display, error: &SdkError<E>) -> TestError
     where
         E: ProvideErrorMetadata + Error + 'static,
     {

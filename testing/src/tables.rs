@@ -195,7 +195,7 @@ pub(crate) async fn create_with(
             .is_some_and(|error| error.is_resource_in_use_exception());
         if !exists {
             let message = format!("the table {name:?} can't be created");
-            return Err(Failure::refused(message, &error));
+            return Err(Failure::rejected(message, &error));
         }
     }
     for _ in 0..MAX_POLLS {
@@ -211,7 +211,7 @@ pub(crate) async fn create_with(
             }
             Err(error) => {
                 let message = format!("the table {name:?} can't be looked at");
-                return Err(Failure::refused(message, &error));
+                return Err(Failure::rejected(message, &error));
             }
         };
         if let Some(part) = table.as_ref().and_then(|table| schema.missing_in(table)) {

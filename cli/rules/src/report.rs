@@ -12,7 +12,7 @@ use crate::model::Unread;
 pub enum Severity {
     /// The problem costs money or time, or makes errors harder to find.
     Warn,
-    /// The problem loses, repeats or blocks messages, or makes AWS refuse the deployment.
+    /// The problem loses, repeats or blocks messages, or makes AWS reject the deployment.
     Fail,
 }
 

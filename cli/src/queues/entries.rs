@@ -17,7 +17,7 @@ const MAX_REQUEST_BYTES: usize = 900_000;
 static RUN: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(()));
 
 /// Removes and returns the messages for the next request. For a FIFO queue it takes one message per
-/// group, because SQS may refuse one entry and accept the next, which would break the order.
+/// group, because SQS may reject one entry and accept the next, which would break the order.
 pub(super) fn next_batch(messages: &mut Vec<Message>, is_fifo: bool) -> Vec<Message> {
     let mut groups = HashSet::new();
     let mut bytes = 0;

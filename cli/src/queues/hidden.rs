@@ -171,8 +171,11 @@ mod tests {
         let both = [late.clone(), early.clone()];
 
         assert_eq!(hidden.check_deletable(&both, at(269)), Ok(()));
-        let refusal = hidden.check_deletable(&both, at(271)).unwrap_err();
-        assert!(refusal.sentence.contains("early was hidden"), "{refusal}");
+        let rejection = hidden.check_deletable(&both, at(271)).unwrap_err();
+        assert!(
+            rejection.sentence.contains("early was hidden"),
+            "{rejection}"
+        );
         assert_eq!(hidden.check_deletable(&[late], at(271)), Ok(()));
 
         hidden.add(&[early], at(310));

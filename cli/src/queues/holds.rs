@@ -38,7 +38,7 @@ pub(super) enum Reason {
     OtherQueue(String),
     /// The message may come from another queue.
     UnknownSource,
-    /// The target queue has refused the message with this error.
+    /// The target queue has rejected the message with this error.
     Rejected(String),
 }
 

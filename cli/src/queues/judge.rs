@@ -436,34 +436,34 @@ impl Judge {
         &self,
         message: &Message,
         arn: &str,
-        refused: &Assessment,
+        own: &Assessment,
     ) -> Result<Option<Doubt>, Failure> {
         let is_mismatch =
-            matches!(&refused.forecast, Forecast::Fail(error) if error.is_payload_mismatch());
-        let stored = refused
+            matches!(&own.forecast, Forecast::Fail(error) if error.is_payload_mismatch());
+        let stored = own
             .record
             .as_ref()
             .and_then(|record| record.fingerprint.as_ref());
         let is_default = stored.is_some_and(is_default);
         let may_fit_another = if is_default {
-            !refused.has_same_fingerprint && self.fingerprint_at.is_empty()
+            !own.has_same_fingerprint && self.fingerprint_at.is_empty()
         } else {
-            refused.uncompared.is_none()
-                && ((is_mismatch && refused.steps > 0)
-                    || refused.is_done_with_another_payload
-                    || (overtakes(refused) && stored.is_some_and(Fingerprint::is_for_steps)))
+            own.uncompared.is_none()
+                && ((is_mismatch && own.steps > 0)
+                    || own.is_done_with_another_payload
+                    || (overtakes(own) && stored.is_some_and(Fingerprint::is_for_steps)))
         };
         if !may_fit_another {
             return Ok(None);
         }
         let fits = |other: &Assessment| {
             if is_default {
-                return other.has_same_fingerprint && other.record_id == refused.record_id;
+                return other.has_same_fingerprint && other.record_id == own.record_id;
             }
             matches!(other.forecast, Forecast::Run | Forecast::Duplicate)
                 && !other.is_done_with_another_payload
                 && !other.is_begun_with_another_payload
-                && other.record_id == refused.record_id
+                && other.record_id == own.record_id
                 && other.uncompared.is_none()
         };
         for &envelope in Wrapping::value_variants() {

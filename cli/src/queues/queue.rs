@@ -175,11 +175,11 @@ impl<'a> Queue<'a> {
             let (received, is_repeated) =
                 receive(self.client, &self.url, self.kept.seconds, wait).await;
             self.may_lack_reply |= is_repeated;
-            let refusal = received
+            let rejection = received
                 .as_ref()
                 .err()
                 .and_then(|error| error.as_service_error());
-            if refusal.is_some_and(ReceiveMessageError::is_over_limit) {
+            if rejection.is_some_and(ReceiveMessageError::is_over_limit) {
                 if std::mem::replace(&mut self.is_at_limit, true) {
                     break;
                 }
@@ -247,7 +247,7 @@ impl<'a> Queue<'a> {
         }
     }
 
-    /// Sets the seconds for which messages stay hidden, and returns the refusals.
+    /// Sets the seconds for which messages stay hidden, and returns the rejections.
     async fn hide_for(
         &self,
         receipts: &[String],
@@ -501,17 +501,17 @@ impl<'a> Queue<'a> {
                 continue;
             }
             match self.hide_for(receipts, 0).await {
-                Ok(refusals) => {
+                Ok(rejections) => {
                     failures = 0;
-                    for refusal in refusals
+                    for rejection in rejections
                         .iter()
-                        .filter(|refusal| !is_no_longer_ours(refusal))
+                        .filter(|rejection| !is_no_longer_ours(rejection))
                     {
                         hidden += 1;
                         why = format!(
                             "can't give messages back to {}: {}",
                             self.name(),
-                            refusal.code
+                            rejection.code
                         );
                     }
                 }
@@ -532,13 +532,13 @@ impl<'a> Queue<'a> {
     }
 }
 
-/// Returns whether SQS refuses a receipt because its message is visible again, deleted, or received
+/// Returns whether SQS rejects a receipt because its message is visible again, deleted, or received
 /// by someone else.
-fn is_no_longer_ours(refusal: &BatchResultErrorEntry) -> bool {
+fn is_no_longer_ours(rejection: &BatchResultErrorEntry) -> bool {
     let codes = [
         "NotInflight",
         "ReceiptHandleIsInvalid",
         "InvalidParameterValue",
     ];
-    codes.iter().any(|code| refusal.code.contains(code))
+    codes.iter().any(|code| rejection.code.contains(code))
 }

@@ -19,7 +19,7 @@ const PAUSES_MILLIS: [u64; 5] = [50, 200, 500, 1_000, 2_000];
 
 const BEFORE_SECOND_DELETION: Duration = Duration::from_millis(500);
 
-/// Parts of the error codes with which SQS refuses a whole batch because of the content of a
+/// Parts of the error codes with which SQS rejects a whole batch because of the content of a
 /// message.
 const MESSAGE_CONTENT_ERRORS: [&str; 4] = [
     "BatchRequestTooLong",
@@ -35,7 +35,7 @@ pub(super) const INCOMPLETE: &str = "the answer is incomplete";
 pub(super) struct Failed {
     pub(super) why: Failure,
     pub(super) may_be_applied: bool,
-    /// Whether a single message may be the reason why the whole batch was refused.
+    /// Whether a single message may be the reason why the whole batch was rejected.
     pub(super) blames_a_message: bool,
 }
 
@@ -121,8 +121,8 @@ impl Requests {
         match deleted.failed.first() {
             _ if messages.is_empty() => Ok(()),
             None => Err(Failed::uncertain(&action, INCOMPLETE)),
-            Some(refusal) => Err(Failed {
-                why: Failure::new(format!("can't {action}: {}", reason(refusal))),
+            Some(rejection) => Err(Failed {
+                why: Failure::new(format!("can't {action}: {}", reason(rejection))),
                 may_be_applied: deleted.failed.len() < messages.len()
                     || deleted.failed.iter().any(may_be_applied),
                 blames_a_message: false,
@@ -141,9 +141,9 @@ fn is_throttling(code: &str) -> bool {
     code.contains("Throttled") || code.contains("Throttling")
 }
 
-/// Returns the reason why SQS has refused an entry.
-pub(super) fn reason(refusal: &BatchResultErrorEntry) -> &str {
-    refusal.message().unwrap_or(refusal.code())
+/// Returns the reason why SQS has rejected an entry.
+pub(super) fn reason(rejection: &BatchResultErrorEntry) -> &str {
+    rejection.message().unwrap_or(rejection.code())
 }
 
 async fn repeat_throttled<T, E>(
@@ -161,11 +161,11 @@ where
         };
         let status = error.raw_response().map(|answer| answer.status());
         let code = error.code().unwrap_or_default();
-        let is_refused = status.is_some_and(|status| status.is_client_error())
+        let is_rejected = status.is_some_and(|status| status.is_client_error())
             && !code.is_empty()
             && !code.contains("Timeout");
         match pauses.next() {
-            Some(pause) if is_refused && is_throttling(code) => {
+            Some(pause) if is_rejected && is_throttling(code) => {
                 tokio::time::sleep(Duration::from_millis(pause)).await
             }
             _ => {
@@ -174,7 +174,7 @@ where
                         .iter()
                         .any(|part| code.contains(part)),
                     why: cannot(action)(error),
-                    may_be_applied: !is_refused,
+                    may_be_applied: !is_rejected,
                 });
             }
         }

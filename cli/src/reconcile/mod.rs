@@ -43,7 +43,7 @@ pub(crate) async fn reconcile(arguments: Reconcile) -> Result<Exit, Failure> {
     let template = Template::parse(arguments.result.trim(), &export.columns)?;
     // The file's own number is never printed, because to copy it would defeat this check.
     if export.charges().len() != arguments.count {
-        return Ok(refuse(&format!(
+        return Ok(reject(&format!(
             "the export does not have {} different ids and rows without an id. Take --count from the provider's unfiltered list for the same time, and not from the file. If that number is right, the file is incomplete, has an unclosed quote, or has lines that are not charges",
             arguments.count
         )));
@@ -59,7 +59,7 @@ pub(crate) async fn reconcile(arguments: Reconcile) -> Result<Exit, Failure> {
     } = ledger::join(&scan, &export, &arguments.step, &arguments.records, now);
     let period = match Period::prove(&entries, &template) {
         Ok(period) => period,
-        Err(why) => return Ok(refuse(&why)),
+        Err(why) => return Ok(reject(&why)),
     };
 
     let mut exit = Exit::Clean;
@@ -117,7 +117,7 @@ pub(crate) async fn reconcile(arguments: Reconcile) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-fn refuse(why: &str) -> Exit {
+fn reject(why: &str) -> Exit {
     tell(&format!(
         "nothing was changed: {why}. More: docs/operating.md#finish-many-orders-at-once"
     ));

@@ -68,7 +68,7 @@ pub(crate) async fn create(name: &str, is_dry_run: bool) -> Result<Exit, Failure
         .map_err(built)?;
     let request = client.update_time_to_live().table_name(name);
     let request = request.time_to_live_specification(ttl).send();
-    // If the reply is lost, the SDK retries, and DynamoDB refuses the retry because the time to
+    // If the reply is lost, the SDK retries, and DynamoDB rejects the retry because the time to
     // live is already on. So an error does not prove that the change has failed.
     if !has_ttl
         && let Err(error) = request.await

@@ -282,7 +282,7 @@ pub(crate) fn has_work(record: &Record) -> bool {
 /// Names the steps of a record that have or may have taken effect, each with a remark if it has no
 /// result to reuse. The steps of a noted `run` are named by its id.
 pub(crate) fn steps(record: &Record) -> Vec<String> {
-    let own = Step::all(record).filter(|step| !step.is_refused);
+    let own = Step::all(record).filter(|step| !step.has_failed_permanently);
     let runs = noted_runs(record).into_iter();
     own.map(|step| step.to_string())
         .chain(runs.map(|id| format!("those of {id}")))

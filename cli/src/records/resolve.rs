@@ -39,29 +39,29 @@ pub(crate) async fn resolve(arguments: Resolve) -> Result<Exit, Failure> {
         .remove(0);
     let record = read(&store, &id).await?;
     let runs = read_all_runs(&store, &id, record.as_ref()).await?;
-    let refuse = |why: &str| {
+    let reject = |why: &str| {
         print_line(&format!("{id}: not changed, because {why}"))?;
         Ok(Exit::Wrong)
     };
 
     let step = record.as_ref().and_then(|record| Step::find(record, name));
     let (Some(record), Some(step)) = (&record, step) else {
-        return refuse(&why_unlisted(key, name, &records, record.as_ref(), &runs));
+        return reject(&why_unlisted(key, name, &records, record.as_ref(), &runs));
     };
     let now = Moment::at(SystemTime::now());
     if let Some(why) = obstacle(State::from_record(record, now)) {
-        return refuse(&why);
+        return reject(&why);
     }
     let reprocessing = match Reprocessing::find(&id, record, &runs, now) {
         Ok(reprocessing) => reprocessing,
-        Err(why) => return refuse(&why),
+        Err(why) => return reject(&why),
     };
     let saved_by_reprocessing = reprocessing.as_ref().and_then(|run| run.saved(name));
     let saved = saved_by_reprocessing.or(step.saved);
     if let Some(saved) = saved
         && !arguments.replace
     {
-        return refuse(&format!(
+        return reject(&format!(
             "the step {name} already has the result {saved}. If that is wrong, pass --replace"
         ));
     }

@@ -20,7 +20,7 @@ pub(crate) struct Step<'a> {
     /// has only begun.
     pub(crate) saved: Option<&'a str>,
     /// Whether an earlier version of the crate has stored that the call failed with a permanent error.
-    pub(super) is_refused: bool,
+    pub(super) has_failed_permanently: bool,
     /// The time of the first call, in seconds since the epoch. Earlier versions have stored none.
     pub(crate) began: Option<u64>,
     /// The time of the last `resolve --call-again`.
@@ -37,7 +37,7 @@ impl<'a> Step<'a> {
         all.map(move |(name, saved)| {
             let times = record.step_times(&name);
             Self {
-                is_refused: saved.is_none() && !in_doubt.contains(&name),
+                has_failed_permanently: saved.is_none() && !in_doubt.contains(&name),
                 began: times.and_then(|times| times.first_call),
                 allowed_again: times.and_then(|times| times.allowed_again),
                 name,
@@ -94,7 +94,9 @@ impl fmt::Display for Step<'_> {
     /// Writes the name, with a remark if the step has no result to reuse.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let remark = match self.saved {
-            None if self.is_refused => " (without a result: it has failed with a permanent error)",
+            None if self.has_failed_permanently => {
+                " (without a result: it has failed with a permanent error)"
+            }
             None => " (begun, without a result: it may have taken effect)",
             Some(saved) if is_unreadable(saved) => " (no readable result)",
             Some(_) => "",

@@ -7,7 +7,7 @@ const TABLE: [&str; 2] = ["--table", "records"];
 
 /// Expects one sentence with these parts, and requests that only read.
 #[track_caller]
-fn expect_refusal(endpoint: &Endpoint, told: &Told, parts: &[&str]) {
+fn expect_rejection(endpoint: &Endpoint, told: &Told, parts: &[&str]) {
     assert_ne!(told.code, 0, "{told:?}");
     assert!(told.errors.starts_with("error: "), "{told:?}");
     assert_eq!(told.errors.trim_end().lines().count(), 1, "{told:?}");
@@ -37,7 +37,7 @@ fn expired_credentials_are_named() {
         &[&["replay-check", "dead"][..], &FUNCTION].concat(),
     ] {
         let told = endpoint.run(arguments);
-        expect_refusal(&endpoint, &told, &["ExpiredToken", "sign in again"]);
+        expect_rejection(&endpoint, &told, &["ExpiredToken", "sign in again"]);
     }
 }
 
@@ -47,7 +47,7 @@ fn an_item_of_another_shape_is_named_and_kept() {
     let endpoint = Endpoint::new(move |_, _| (200, item.to_string()));
     for verb in [&["show"][..], &["forget", "--yes", "--force"]] {
         let told = endpoint.run(&[verb, &["order-1"], &TABLE].concat());
-        expect_refusal(&endpoint, &told, &["order-1", "not a record", "status"]);
+        expect_rejection(&endpoint, &told, &["order-1", "not a record", "status"]);
     }
 }
 
@@ -58,7 +58,7 @@ fn a_table_with_another_key_is_named() {
         error("ValidationException", message)
     });
     let told = endpoint.run(&[&["show", "payments#p-1"][..], &TABLE].concat());
-    expect_refusal(&endpoint, &told, &["payments#p-1", "key"]);
+    expect_rejection(&endpoint, &told, &["payments#p-1", "key"]);
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_scan_that_is_cut_off_says_how_far_it_came() {
         _ => error("AccessDeniedException", "no more"),
     });
     let told = endpoint.run(&[&["list"][..], &TABLE].concat());
-    expect_refusal(&endpoint, &told, &["after 1 records", "AccessDenied"]);
+    expect_rejection(&endpoint, &told, &["after 1 records", "AccessDenied"]);
     assert!(told.output.contains("payments#p-1"), "{told:?}");
 }
 
@@ -91,14 +91,14 @@ fn a_business_item_with_a_status_is_not_forgotten() {
     let item = json!({"Item": {"id": {"S": "o-1"}, "status": {"S": "COMPLETED"}}});
     let endpoint = Endpoint::new(move |_, _| (200, item.to_string()));
     let told = endpoint.run(&[&["forget", "o-1", "--yes", "--force"][..], &TABLE].concat());
-    expect_refusal(&endpoint, &told, &["not a record", "--table"]);
+    expect_rejection(&endpoint, &told, &["not a record", "--table"]);
 }
 
 #[test]
 fn nothing_is_deleted_without_a_question() {
     let endpoint = Endpoint::new(|_, _| (200, abandoned()));
     let told = endpoint.run(&[&["forget", "payments#p-1"][..], &TABLE].concat());
-    expect_refusal(&endpoint, &told, &["nothing was deleted", "--yes"]);
+    expect_rejection(&endpoint, &told, &["nothing was deleted", "--yes"]);
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn a_redrive_asks_which_queue_if_several_share_the_dead_letters() {
         (200, answer.to_string())
     });
     let told = endpoint.run(&[&["redrive", "dead"][..], &FUNCTION].concat());
-    expect_refusal(&endpoint, &told, &["a, b", "dead", "--from"]);
+    expect_rejection(&endpoint, &told, &["a, b", "dead", "--from"]);
 }
 
 /// Returns the record of an attempt that gave up after a call.
@@ -172,7 +172,7 @@ fn an_answer_without_an_error_code_is_shown_with_its_http_status() {
         for arguments in [&list, &redrive] {
             let endpoint = Endpoint::new(move |_, _| (status, body.to_owned()));
             let told = endpoint.run_with("AWS_MAX_ATTEMPTS", "1", arguments);
-            expect_refusal(&endpoint, &told, &[&format!("HTTP status {status}")]);
+            expect_rejection(&endpoint, &told, &[&format!("HTTP status {status}")]);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `redrive` when replies are lost, entries are refused, or too many messages are in flight.
+//! `redrive` when replies are lost, entries are rejected, or too many messages are in flight.
 
 use serde_json::{Value, json};
 
@@ -59,7 +59,7 @@ fn a_request_is_repeated_where_that_makes_no_copy() {
 }
 
 #[test]
-fn a_refused_request_leaves_nothing_uncertain_or_hidden() {
+fn a_rejected_request_leaves_nothing_uncertain_or_hidden() {
     let mut queues = Queues::with("a1 a2");
     queues.faults.insert(SEND, error("AccessDenied", "no"));
     let (endpoint, queues) = queues.serve();
@@ -71,11 +71,11 @@ fn a_refused_request_leaves_nothing_uncertain_or_hidden() {
 }
 
 #[test]
-fn a_fifo_group_waits_behind_a_refused_message() {
+fn a_fifo_group_waits_behind_a_rejected_message() {
     let ids = "a1 a2 a3 b1 b2 a4 a5 a6 a7 a8 a9 b3";
     for options in [&[][..], &["--all"]] {
         let (endpoint, queues) = Queues {
-            refused: "a2",
+            rejected: "a2",
             ..Queues::with(ids)
         }
         .serve();
@@ -158,8 +158,8 @@ fn an_uncertain_message_without_a_key_is_not_called_a_duplicate() {
 fn a_message_with_an_outdated_receipt_is_not_left_hidden() {
     let mut queues = Queues::with("a");
     queues.record("a", "COMPLETED");
-    let refusal = json!({"Id": "0", "Code": "ReceiptHandleIsInvalid", "SenderFault": true});
-    let answer = json!({"Successful": [], "Failed": [refusal]}).to_string();
+    let rejection = json!({"Id": "0", "Code": "ReceiptHandleIsInvalid", "SenderFault": true});
+    let answer = json!({"Successful": [], "Failed": [rejection]}).to_string();
     queues
         .faults
         .insert("ChangeMessageVisibilityBatch", (200, answer));
@@ -190,8 +190,8 @@ fn giving_back_ends_after_three_failed_requests() {
 #[test]
 fn a_message_that_fails_its_whole_request_holds_up_only_its_group() {
     let queues = Queues {
-        refused: "b1",
-        refuses_all: true,
+        rejected: "b1",
+        rejects_all: true,
         ..Queues::with("a1 b1 c1 b2 c2")
     };
     queues.expect(
@@ -449,18 +449,18 @@ fn a_message_that_waits_is_not_named_as_repeated() {
 }
 
 #[test]
-fn a_refusal_names_the_note_that_it_leaves() {
+fn a_rejection_names_the_note_that_it_leaves() {
     let mut queues = letters(&[FIRST]);
-    queues.refused = FIRST;
+    queues.rejected = FIRST;
     run_on(queues, "redrive dead --to q")
         .0
         .expect(1, &["  rejected  ", "--instead-of"]);
 }
 
 #[test]
-fn a_message_behind_a_refusal_is_not_named_as_repeated() {
+fn a_message_behind_a_rejection_is_not_named_as_repeated() {
     let mut queues = Queues::with("a1 a2");
-    queues.refused = "a1";
+    queues.rejected = "a1";
     queues.record("a2", "COMPLETED");
     queues.records.get_mut("payments#a2").unwrap()["expiration"] = json!({"N": "1"});
     let command = "redrive dead --to q.fifo --repeat-expired --json";

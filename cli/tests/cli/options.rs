@@ -143,7 +143,7 @@ fn the_last_message_shows_a_wrong_message_id_key_before_the_first_is_moved() {
 }
 
 #[test]
-fn a_move_without_a_key_is_unchecked_and_refused_if_none_has_one() {
+fn a_move_without_a_key_is_unchecked_and_rejected_if_none_has_one() {
     for option in ["--json", "--dry-run"] {
         let command = format!("redrive dead --to q --all {option}");
         run_on(letters(&["{}", FIRST]), &command)
@@ -250,11 +250,11 @@ fn a_check_names_the_steps_of_a_run_under_the_key() {
 
 #[test]
 fn a_table_with_another_key_is_named() {
-    let refusal = "The provided key element does not match the schema";
+    let rejection = "The provided key element does not match the schema";
     let mut queues = Queues::with("a");
     queues
         .faults
-        .insert("GetItem", error("ValidationException", refusal));
+        .insert("GetItem", error("ValidationException", rejection));
     let told = queues
         .serve()
         .0
@@ -359,7 +359,7 @@ fn the_completion_that_a_message_refers_to_hides_no_wrong_key() {
 }
 
 #[test]
-fn json_has_no_verdicts_under_options_that_are_refused() {
+fn json_has_no_verdicts_under_options_that_are_rejected() {
     let mut queues = letters(&[r#"{"id":"p","ref":"p-1"}"#, r#"{"id":"p","ref":"p-2"}"#]);
     queues.record("p-1", "INPROGRESS");
     let (told, _) = run_on(queues, "redrive dead --to q --json");

@@ -29,15 +29,15 @@ pub(crate) struct Queues {
     pub(crate) keeps_hidden: bool,
     /// The bodies that the other queue has taken.
     pub(crate) arrived: Vec<String>,
-    /// The body that it refuses.
-    pub(crate) refused: &'static str,
+    /// The body that it rejects.
+    pub(crate) rejected: &'static str,
     /// Operations with their next answer. The request is applied, unless the status is 400.
     pub(crate) faults: HashMap<&'static str, (u16, String)>,
     pub(crate) records: HashMap<String, Value>,
     /// The notes that another redrive leaves just before our first.
     pub(crate) late_notes: HashMap<String, Value>,
-    /// The refused body fails its whole request.
-    pub(crate) refuses_all: bool,
+    /// The rejected body fails its whole request.
+    pub(crate) rejects_all: bool,
     /// A read is throttled if the number of its request is a multiple of this.
     pub(crate) throttles_each: Option<usize>,
 }
@@ -98,7 +98,7 @@ impl Queues {
                 return error("ThrottlingException", "slow down");
             }
             match queues.faults.remove(operation) {
-                Some(refusal @ (400, _)) => refusal,
+                Some(rejection @ (400, _)) => rejection,
                 fault => fault.unwrap_or(queues.answer(operation, request)),
             }
         });
@@ -132,12 +132,12 @@ impl Queues {
                 json!({"Items": Vec::from_iter(items.values())})
             }
             "SendMessageBatch"
-                if self.refuses_all
+                if self.rejects_all
                     && request["Entries"]
                         .as_array()
                         .unwrap()
                         .iter()
-                        .any(|one| one["MessageBody"] == self.refused) =>
+                        .any(|one| one["MessageBody"] == self.rejected) =>
             {
                 return error("InvalidParameterValue", "no");
             }
@@ -188,7 +188,7 @@ impl Queues {
                 let (mut successful, mut failed) = (Vec::new(), Vec::new());
                 for entry in request["Entries"].as_array().unwrap() {
                     let id = &entry["Id"];
-                    if entry["MessageBody"] == self.refused {
+                    if entry["MessageBody"] == self.rejected {
                         failed.push(
                             json!({"Id": id, "Code": "InvalidParameterValue", "SenderFault": true}),
                         );

@@ -126,7 +126,7 @@ fn steps_that_a_completion_has_kept_are_listed() {
 }
 
 #[test]
-fn a_fingerprint_for_steps_refuses_another_body_only_until_the_completion() {
+fn a_fingerprint_for_steps_rejects_another_body_only_until_the_completion() {
     let mut record = given_up();
     record["validation"] = json!({"S": "steps:1:body:0"});
     replay_check(&table(record.clone())).expect(0, &["1 fail"]);
@@ -232,7 +232,7 @@ fn notes_of_moves_are_not_listed() {
 }
 
 #[test]
-fn a_deletion_whose_repeat_is_refused_may_have_happened() {
+fn a_deletion_whose_repeat_is_rejected_may_have_happened() {
     let mut first = Some(LOST);
     let endpoint = Endpoint::reading(move |operation, _, _| match operation {
         "DeleteItem" => first.take().unwrap_or(error("ExpiredTokenException", "no")),
@@ -323,7 +323,7 @@ fn an_unreadable_item_hides_no_other_record() {
 }
 
 #[test]
-fn a_refused_read_blames_the_caller_and_not_the_function() {
+fn a_denied_read_blames_the_caller_and_not_the_function() {
     for (code, advice) in [
         (
             "AccessDeniedException",

@@ -106,8 +106,8 @@ fn a_message_without_room_for_its_former_id_is_moved_once() {
 fn a_message_that_cannot_be_deleted_ends_the_redrive() {
     let endpoint = Endpoint::new(|operation, number| match operation {
         "DeleteMessageBatch" => {
-            let refused = json!({"__type": "AccessDenied", "message": "not allowed to delete"});
-            (403, refused.to_string())
+            let rejected = json!({"__type": "AccessDenied", "message": "not allowed to delete"});
+            (403, rejected.to_string())
         }
         _ => answer(operation, number, &|number| {
             message(&format!("dead-{number}"), &json!({}))

@@ -132,7 +132,7 @@ fn a_queue_is_not_moved_to_another_spelling_of_itself() {
 #[test]
 fn side_effects_of_reading_a_queue_are_told() {
     let give_back = "ChangeMessageVisibilityBatch";
-    let refused = json!({"Failed": [{"Id": "0", "Code": "InternalError"}]});
+    let rejected = json!({"Failed": [{"Id": "0", "Code": "InternalError"}]});
     let chained = json!({"Attributes": {"RedrivePolicy": POLICY}});
     for (operation, answer, code, part) in [
         ("ReceiveMessage", LOST, 2, "a reply was lost"),
@@ -144,7 +144,7 @@ fn side_effects_of_reading_a_queue_are_told() {
         ),
         (
             give_back,
-            (200, refused.to_string()),
+            (200, rejected.to_string()),
             3,
             "1 may stay hidden",
         ),

@@ -28,7 +28,7 @@ pub(crate) const FUNCTION: [&str; 6] = [
 /// The answer whose connection is closed without a reply.
 pub(crate) const LOST: (u16, String) = (0, String::new());
 
-/// Returns the answer that refuses a request.
+/// Returns the answer that rejects a request.
 pub(crate) fn error(code: &str, message: &str) -> (u16, String) {
     (400, json!({"__type": code, "message": message}).to_string())
 }

@@ -60,7 +60,7 @@ fn steps_under_a_forgotten_envelope_are_no_mismatch() {
     letters(&body, &completed("steps:1:body:")).expect(CHECK, 3, &["--envelope sns"], "");
 }
 
-/// The command can't know the step's window. The function refuses the call if that is over.
+/// The command can't know the step's window. The function blocks the step if that is over.
 #[test]
 fn a_step_without_a_result_is_held_only_if_its_record_is_about_to_expire() {
     let mut record = given_up();
@@ -485,9 +485,9 @@ fn a_read_waits_longer_for_a_table_that_throttles() {
 }
 
 fn expect_a_seventh_read_after(code: &'static str) {
-    let (mut queues, mut refusals) = (Queues::with("a"), 0..6);
+    let (mut queues, mut rejections) = (Queues::with("a"), 0..6);
     let endpoint = Endpoint::reading(move |operation, _, request| match operation {
-        "GetItem" if refusals.next().is_some() => error(code, "slow down"),
+        "GetItem" if rejections.next().is_some() => error(code, "slow down"),
         _ => queues.answer(operation, request),
     });
     endpoint

@@ -20,7 +20,7 @@ use serde::Deserialize as _;
 use serde_dynamo::Item;
 use serde_json::Value;
 
-use super::refusal::{Fault, Kind, Refusal};
+use super::rejection::{Fault, Kind, Rejection};
 
 const NAMES: &str = "ExpressionAttributeNames";
 const VALUES: &str = "ExpressionAttributeValues";
@@ -33,13 +33,13 @@ const TYPES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L",
 type Values = HashMap<String, AttributeValue>;
 
 /// Checks the expressions of a request, or of one action of a transaction.
-pub(super) fn check(action: &Value) -> Result<(), Refusal<'_>> {
+pub(super) fn check(action: &Value) -> Result<(), Rejection<'_>> {
     if Kind::ALL.iter().all(|kind| action[kind.member()].is_null()) {
         return Ok(());
     }
     for member in [NAMES, VALUES] {
         if action[member].as_object().is_some_and(|map| map.is_empty()) {
-            return Err(Refusal::EmptyMap(member));
+            return Err(Rejection::EmptyMap(member));
         }
     }
     let values = Item::deserialize(&action[VALUES])
@@ -54,9 +54,9 @@ pub(super) fn check(action: &Value) -> Result<(), Refusal<'_>> {
             Kind::Condition | Kind::Filter | Kind::KeyCondition => check_condition(text, &values),
             Kind::Projection => Ok(()),
         });
-        checked.map_err(|fault| Refusal::Invalid(kind, fault))?;
+        checked.map_err(|fault| Rejection::Invalid(kind, fault))?;
         if kind == Kind::KeyCondition && has_empty_value(text, action) {
-            return Err(Refusal::EmptyKey);
+            return Err(Rejection::EmptyKey);
         }
     }
     check_as_the_library_does(action, values)
@@ -83,18 +83,18 @@ fn top_level_target<'a>(update: &Action<'a>, action: &'a Value) -> Option<&'a st
 
 /// Checks the placeholders, values and operands of an update as `Transaction::validate` does. They
 /// are wrapped in a write with a dummy table and key, so that only they can be at fault.
-fn check_as_the_library_does(action: &Value, values: Values) -> Result<(), Refusal<'_>> {
+fn check_as_the_library_does(action: &Value, values: Values) -> Result<(), Rejection<'_>> {
     let update = Update::builder()
         .table_name("any")
         .key("any", AttributeValue::N("0".to_owned()))
         .update_expression(action[Kind::Update.member()].as_str().unwrap_or_default())
         .set_expression_attribute_names(HashMap::deserialize(&action[NAMES]).ok())
         .set_expression_attribute_values(Some(values));
-    let update = update.build().map_err(Refusal::parameter)?;
-    check_write(&update.into()).map_err(Refusal::parameter)
+    let update = update.build().map_err(Rejection::parameter)?;
+    check_write(&update.into()).map_err(Rejection::parameter)
 }
 
-/// Counts the operators and functions, and refuses a name that begins with an underscore. A name
+/// Counts the operators and functions, and rejects a name that begins with an underscore. A name
 /// such as `_version` needs a placeholder.
 fn check_tokens(text: &str, kind: Kind) -> Result<(), Fault<'_>> {
     let language = match kind {

@@ -1,12 +1,12 @@
 //! The DynamoDB of a test: an emulator inside this process, or the endpoint that the environment
 //! names.
 //!
-//! The SDK clients of a sandbox reach an emulator through `strict`, which refuses what the real
-//! DynamoDB would refuse. `raw` copies and reads the embedded emulator without the SDK.
+//! The SDK clients of a sandbox reach an emulator through `strict`, which rejects what the real
+//! DynamoDB would reject. `raw` copies and reads the embedded emulator without the SDK.
 
 mod expressions;
 mod raw;
-mod refusal;
+mod rejection;
 mod strict;
 
 use std::fmt;
@@ -205,7 +205,7 @@ impl DynamoDb {
         builder.build_http()
     }
 
-    /// Creates an HTTP client that refuses the requests which DynamoDB would refuse, but an
+    /// Creates an HTTP client that rejects the requests which DynamoDB would reject, but an
     /// emulator accepts.
     pub(crate) fn strict_http(&self, schemas: &Schemas) -> SharedHttpClient {
         if self.is_emulator {

@@ -1,4 +1,4 @@
-//! An HTTP layer that refuses requests which an emulator would take, and DynamoDB would not.
+//! An HTTP layer that rejects requests which an emulator would take, and DynamoDB would not.
 
 use std::sync::Arc;
 
@@ -60,7 +60,7 @@ fn check(body: &[u8], schemas: &Schemas) -> Result<(), String> {
         .chain(reads)
         .chain([&request])
     {
-        expressions::check(action).map_err(|refusal| refusal.to_string())?;
+        expressions::check(action).map_err(|rejection| rejection.to_string())?;
         if let Some(schema) = action["TableName"]
             .as_str()
             .and_then(|table| schemas.get(table))

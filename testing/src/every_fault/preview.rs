@@ -14,7 +14,7 @@ use crate::{Sandbox, SqsMessage, sqs};
 pub(super) struct Previewed {
     /// The producer's copies that keep their key, each with the id of its original.
     pub(super) copies: Vec<(String, SqsMessage)>,
-    /// The number of messages whose copy would get another key, or would be refused.
+    /// The number of messages whose copy would get another key, or would be rejected.
     pub(super) not_sent_again: usize,
     /// The ids of the messages that get no copy, because the preview says that their handler would
     /// not run.
@@ -32,7 +32,7 @@ impl Previewed {
         messages: &[SqsMessage],
     ) -> Self {
         sandbox.wire().heal();
-        // A decoder may refuse old messages, so the preview uses the same timestamps as the cases.
+        // A decoder may reject old messages, so the preview uses the same timestamps as the cases.
         let record = |message: &SqsMessage| {
             sandbox
                 .timestamps()

@@ -111,7 +111,7 @@ impl Cases {
     }
 
     /// Fails if the test has a gap that it does not accept, and shows the line that accepts it.
-    pub(super) fn refuse_gaps(&self, accepted: &[Gap]) -> Result<(), TestError> {
+    pub(super) fn check_gaps(&self, accepted: &[Gap]) -> Result<(), TestError> {
         let mut texts = String::new();
         let mut line = String::new();
         for gap in gaps::with_bits(self.gaps) {

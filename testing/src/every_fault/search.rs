@@ -122,7 +122,7 @@ impl<'a> Search<'a> {
             is_one_case: only.is_some(),
             has_unmet_faults: self.has_unmet_faults,
         };
-        cases.refuse_gaps(&self.options.accepted)?;
+        cases.check_gaps(&self.options.accepted)?;
         terminal::end(&cases.line(&format!(" ({:.1} s)", self.started.elapsed().as_secs_f64())));
         Ok(cases)
     }

@@ -485,7 +485,7 @@ where
 {
     let payload = decode_event(&event)?;
     let response = service.call(LambdaEvent::new(payload, context)).await?;
-    // Serialize to text first, because `serde_json::to_value` refuses a large `u128`.
+    // Serialize to text first, because `serde_json::to_value` rejects a large `u128`.
     let response = serde_json::to_string(&response).and_then(|text| serde_json::from_str(&text));
     response.map_err(InvocationError::other)
 }

@@ -124,7 +124,7 @@ impl Sandbox {
         let put = self.0.direct.put_item().table_name(table);
         let put = put.set_item(Some(item)).send().await;
         put.map_err(|error| {
-            Failure::refused(format!("an item can't be put into {table:?}"), &error)
+            Failure::rejected(format!("an item can't be put into {table:?}"), &error)
         })?;
         Ok(())
     }

@@ -120,7 +120,7 @@ mod tests {
     use crate::{DynamoDb, ManualClock};
 
     #[tokio::test]
-    async fn on_aws_an_outbox_table_with_rows_is_refused_and_kept() -> Result<(), TestError> {
+    async fn on_aws_an_outbox_table_with_rows_is_rejected_and_kept() -> Result<(), TestError> {
         let deployed = Sandbox::builder().start_embedded().await?;
         drop(deployed.outbox());
         deployed.seed(OUTBOX, [json!({ "id": "unsent" })]).await?;
@@ -134,8 +134,8 @@ mod tests {
 
             drop(sandbox.outbox());
             let read = sandbox.items::<Value>(OUTBOX).await;
-            let is_refused = read.is_err_and(|error| error.to_string().contains("has items"));
-            assert_eq!(is_refused, !is_emulator);
+            let is_rejected = read.is_err_and(|error| error.to_string().contains("has items"));
+            assert_eq!(is_rejected, !is_emulator);
             assert_eq!(sandbox.relay().await.is_ok(), is_emulator);
             assert_eq!(deployed.items::<Value>(OUTBOX).await?.len(), rows);
         }

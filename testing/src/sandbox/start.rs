@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_table_that_exists_with_another_schema_is_refused() -> Result<(), TestError> {
+    async fn a_table_that_exists_with_another_schema_is_rejected() -> Result<(), TestError> {
         let emulator = DynamoDb::embedded()?;
         let builder = || Sandbox::builder().table("stock", ["sku"]);
         builder()

@@ -6,7 +6,7 @@
 
 #[cfg(feature = "worker")]
 mod polling;
-mod refusals;
+mod rejections;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -186,7 +186,7 @@ impl SqsApi {
 
     fn change_visibility(&self, body: &Value) -> (u16, Value) {
         let entries = body["Entries"].as_array().map_or(&[][..], Vec::as_slice);
-        if let Some((code, message)) = refusals::check_request(entries, false) {
+        if let Some((code, message)) = rejections::check_request(entries, false) {
             return error(code, message);
         }
         let mut done = Vec::new();
@@ -208,7 +208,7 @@ impl SqsApi {
                 }
                 None => {
                     let why = "VisibilityTimeout must end within 43200 seconds of the receive";
-                    failed.push(refused(&entry["Id"], "InvalidParameterValue", why));
+                    failed.push(rejected(&entry["Id"], "InvalidParameterValue", why));
                 }
             }
         }
@@ -217,7 +217,7 @@ impl SqsApi {
 
     fn send(&self, body: &Value) -> (u16, Value) {
         let entries = body["Entries"].as_array().map_or(&[][..], Vec::as_slice);
-        if let Some((code, message)) = refusals::check_request(entries, is_fifo(body)) {
+        if let Some((code, message)) = rejections::check_request(entries, is_fifo(body)) {
             return error(code, message);
         }
         let url = body["QueueUrl"].as_str().unwrap_or_default();
@@ -231,9 +231,10 @@ impl SqsApi {
             // test, which may use values that SQS would never deliver.
             let is_moved =
                 are_dead && entry["MessageAttributes"][Delivery::IDENTITY_ATTRIBUTE].is_object();
-            if !is_moved && let Some((code, message)) = refusals::check_entry(entry, is_fifo(body))
+            if !is_moved
+                && let Some((code, message)) = rejections::check_entry(entry, is_fifo(body))
             {
-                failed.push(refused(id, code, message));
+                failed.push(rejected(id, code, message));
                 continue;
             }
             let message = sent_as(entry);
@@ -272,7 +273,7 @@ fn as_batch(body: &Value, answer: impl FnOnce(&Value) -> (u16, Value)) -> (u16, 
     }
 }
 
-fn refused(id: &Value, code: &str, message: &str) -> Value {
+fn rejected(id: &Value, code: &str, message: &str) -> Value {
     json!({ "Id": id, "SenderFault": true, "Code": code, "Message": message })
 }
 

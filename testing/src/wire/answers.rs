@@ -142,8 +142,8 @@ pub(super) fn with_unprocessed(sent: &Sent, mut answer: Value, entries: Value) -
         let failed = failed.map(
             |entry| json!({ "Id": entry["Id"], "SenderFault": false, "Code": "InternalError" }),
         );
-        let refused = answer["Failed"].as_array().into_iter().flatten();
-        answer["Failed"] = refused.cloned().chain(failed).collect();
+        let rejected = answer["Failed"].as_array().into_iter().flatten();
+        answer["Failed"] = rejected.cloned().chain(failed).collect();
         return answer;
     }
     if sent.statements() > 0 {

@@ -1,5 +1,5 @@
 //! Imitates DynamoDB's transaction conflicts, which no emulator produces. While a transaction is
-//! running, any other write or transaction on one of its items is refused.
+//! running, any other write or transaction on one of its items is rejected.
 //!
 //! <https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/transaction-apis.html#transaction-conflict-handling>
 
@@ -20,7 +20,7 @@ pub(super) struct Conflicts(Arc<Mutex<State>>);
 struct State {
     are_shown: bool,
     held: HashSet<Item>,
-    refused: u32,
+    rejected: u32,
 }
 
 /// Holds the items of a running transaction until it is dropped. For any other request, it holds no
@@ -35,9 +35,9 @@ impl Conflicts {
         self.state().are_shown = true;
     }
 
-    /// Returns how many requests were refused.
-    pub(super) fn refused(&self) -> u32 {
-        self.state().refused
+    /// Returns how many requests were rejected.
+    pub(super) fn rejected(&self) -> u32 {
+        self.state().rejected
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -63,7 +63,7 @@ impl Conflicts {
                     .map(|write| keys.item(write))
                     .collect();
                 if items.iter().flatten().any(|item| state.held.contains(item)) {
-                    state.refused += 1;
+                    state.rejected += 1;
                     let reason = |item: &Option<Item>| match item {
                         Some(item) if state.held.contains(item) => {
                             json!({ "Code": "TransactionConflict" })
@@ -71,9 +71,9 @@ impl Conflicts {
                         _ => json!({ "Code": "None" }),
                     };
                     let reasons: Vec<Value> = items.iter().map(reason).collect();
-                    let mut refusal = error("TransactionCanceledException");
-                    refusal["CancellationReasons"] = reasons.into();
-                    return Err(refusal);
+                    let mut rejection = error("TransactionCanceledException");
+                    rejection["CancellationReasons"] = reasons.into();
+                    return Err(rejection);
                 }
                 under_way.items = items.into_iter().flatten().collect();
                 state.held.extend(under_way.items.iter().cloned());
@@ -83,7 +83,7 @@ impl Conflicts {
                     .item(&sent.body)
                     .is_some_and(|item| state.held.contains(&item)) =>
             {
-                state.refused += 1;
+                state.rejected += 1;
                 return Err(error("TransactionConflictException"));
             }
             _ => {}
@@ -127,17 +127,17 @@ mod tests {
         conflicts.show();
         let under_way = transaction(&both).ok().unwrap();
         let other = json!({ "TransactItems": [{ "Put": put("c") }, { "Put": put("b") }] });
-        let refusal = transaction(&other).err().unwrap();
-        let reasons = &refusal["CancellationReasons"];
+        let rejection = transaction(&other).err().unwrap();
+        let reasons = &rejection["CancellationReasons"];
         assert_eq!(reasons[0]["Code"], "None");
         assert_eq!(reasons[1]["Code"], "TransactionConflict");
-        let refusal = begin(&sent("PutItem", &put("a"))).err().unwrap();
-        let code = refusal["__type"].as_str().unwrap();
+        let rejection = begin(&sent("PutItem", &put("a"))).err().unwrap();
+        let code = rejection["__type"].as_str().unwrap();
         assert!(code.ends_with("#TransactionConflictException"), "{code}");
         assert!(begin(&sent("PutItem", &put("c"))).is_ok());
         drop(under_way);
         assert!(begin(&sent("PutItem", &put("a"))).is_ok());
         assert!(transaction(&other).is_ok());
-        assert_eq!(conflicts.refused(), 2);
+        assert_eq!(conflicts.rejected(), 2);
     }
 }

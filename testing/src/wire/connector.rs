@@ -116,7 +116,7 @@ impl Wire {
         let begun = self.conflicts.begin(sent, &self.state().keys);
         let under_way = match begun {
             Ok(under_way) => under_way,
-            Err(refusal) => return response(400, &refusal),
+            Err(rejection) => return response(400, &rejection),
         };
         let answer = inner.call(request);
         let answer = async move {

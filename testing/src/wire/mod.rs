@@ -228,7 +228,7 @@ impl Wire {
 
     /// Returns how many requests were rejected because another request was using the same item.
     pub fn conflicts(&self) -> u32 {
-        self.conflicts.refused()
+        self.conflicts.rejected()
     }
 
     /// Removes all faults, both those that wait for a request and those that apply to every

@@ -44,7 +44,7 @@ pub(super) struct Supervision {
     /// Whether the function has the observer from `Wire::ends`, which tells the wire when an
     /// invocation ends.
     pub(super) sees_ends: bool,
-    /// Whether an invocation has crashed that the kit could not stop. Its requests are refused
+    /// Whether an invocation has crashed that the kit could not stop. Its requests are rejected
     /// until it ends.
     pub(super) is_down: bool,
     /// Present while calls to fakes are watched.

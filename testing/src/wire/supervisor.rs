@@ -209,7 +209,7 @@ impl Wire {
         None
     }
 
-    /// Crashes the process. If the kit cannot stop the invocation, its requests are refused until
+    /// Crashes the process. If the kit cannot stop the invocation, its requests are rejected until
     /// it ends.
     pub(super) async fn crash(&self) {
         if !self.is_supervised() && self.state().supervision.sees_ends {

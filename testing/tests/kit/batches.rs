@@ -164,7 +164,7 @@ async fn a_handler_that_checks_only_its_first_statement_is_caught() -> Result<()
 
 #[cfg(feature = "sqs-visibility")]
 #[tokio::test]
-async fn a_partly_sent_batch_also_names_its_refused_entry() -> Result<(), TestError> {
+async fn a_partly_sent_batch_also_names_its_rejected_entry() -> Result<(), TestError> {
     let lab = Sandbox::builder().start().await?;
     let mut batch = lab.sqs().send_message_batch();
     for (id, body) in [("empty", ""), ("sound", "1")] {

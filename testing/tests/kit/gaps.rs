@@ -308,7 +308,7 @@ async fn a_panic_outside_a_handler_fails_only_its_invocation() -> Result<(), Tes
 }
 
 #[tokio::test]
-async fn a_request_that_is_refused_is_named() -> Result<(), TestError> {
+async fn a_request_that_is_rejected_is_named() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         let service = lab
             .idempotency()

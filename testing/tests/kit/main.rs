@@ -27,7 +27,7 @@ mod provider;
 mod races;
 mod reads;
 mod recordings;
-mod refusals;
+mod rejections;
 mod retries;
 mod sandbox;
 #[cfg(feature = "outbox")]

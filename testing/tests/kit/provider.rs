@@ -10,7 +10,7 @@ use crate::shop::{Order, order, shop};
 enum Style {
     Correct,
     TimeoutIsDecline,
-    RefusalIsDecline,
+    RefusedConnectionIsDecline,
     GivesUpAfterThreeTimeouts,
     KeyOfTheReceive,
     KeyOfTheMessageId,
@@ -44,7 +44,7 @@ async fn pay(
                 Err(std::io::ErrorKind::TimedOut),
                 Style::TimeoutIsDecline | Style::GivesUpAfterThreeTimeouts,
             )
-            | (Err(std::io::ErrorKind::ConnectionRefused), Style::RefusalIsDecline) => {
+            | (Err(std::io::ErrorKind::ConnectionRefused), Style::RefusedConnectionIsDecline) => {
                 Ok("declined".to_owned())
             }
             _ => paid.map(|_| "paid".to_owned()).map_err(HandlerError::from),
@@ -134,7 +134,10 @@ To see the crate's requests and records as well, set FAULT_HISTORY=1."#;
 #[tokio::test]
 async fn a_call_also_fails_before_its_effect_and_for_a_whole_delivery() {
     for (style, fault) in [
-        (Style::RefusalIsDecline, "fails before it takes effect\n"),
+        (
+            Style::RefusedConnectionIsDecline,
+            "fails before it takes effect\n",
+        ),
         (
             Style::GivesUpAfterThreeTimeouts,
             "and the later ones in this delivery fail in the same way\n",

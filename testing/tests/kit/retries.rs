@@ -394,11 +394,11 @@ async fn a_key_that_changes_with_each_sending_is_counted() -> Result<(), TestErr
 }
 
 #[tokio::test]
-async fn the_event_of_a_gateway_is_refused_as_a_request_is() -> Result<(), TestError> {
-    let refuse = async |_: LambdaEvent<Value>| Ok::<_, Error>(json!({ "statusCode": 404 }));
+async fn the_event_of_a_gateway_is_rejected_as_a_request_is() -> Result<(), TestError> {
+    let reject = async |_: LambdaEvent<Value>| Ok::<_, Error>(json!({ "statusCode": 404 }));
     let event = json!({ "requestContext": { "apiId": "a" } });
     let end = first(0, &shop().await?).run_events_boxed(
-        |_| Ok(service_fn(refuse)),
+        |_| Ok(service_fn(reject)),
         [event],
         one_is_shipped,
     );
@@ -484,7 +484,7 @@ async fn a_retry_comes_at_once_after_a_crash_without_a_claim() -> Result<(), Tes
 }
 
 #[tokio::test]
-async fn a_decoder_that_refuses_old_messages_meets_second_sendings() -> Result<(), TestError> {
+async fn a_decoder_that_rejects_old_messages_meets_second_sendings() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         let (calls, yesterday) = (lab.fake::<Calls>(), lab.now() - Duration::from_hours(24));
         let decode = move |delivery: &Delivery| match delivery.sent_at() > Some(yesterday) {
@@ -517,7 +517,7 @@ async fn a_decoder_that_refuses_old_messages_meets_second_sendings() -> Result<(
 }
 
 #[tokio::test]
-async fn a_second_sending_that_the_decoder_refuses_is_named() -> Result<(), TestError> {
+async fn a_second_sending_that_the_decoder_rejects_is_named() -> Result<(), TestError> {
     let message = sqs::json(&1).sns("n-1");
     let wire = |lab: Sandbox| {
         let signed = message.body().to_owned();

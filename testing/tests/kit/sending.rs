@@ -63,7 +63,7 @@ async fn a_handler_that_ignores_failed_entries_is_caught() -> Result<(), TestErr
 }
 
 #[tokio::test]
-async fn a_single_message_is_taken_or_refused() -> Result<(), TestError> {
+async fn a_single_message_is_taken_or_rejected() -> Result<(), TestError> {
     let lab = shop().await?;
     let send = |body| {
         lab.sqs()
@@ -238,11 +238,11 @@ async fn a_handler_can_hide_its_message_for_up_to_12_hours() -> Result<(), TestE
 async fn a_dead_letter_that_the_function_has_moved_keeps_its_queue() -> Result<(), TestError> {
     const REFUNDS: &str = "arn:aws:sqs:eu-west-1:123456789012:refunds";
     let lab = Sandbox::builder().start().await?;
-    let refuse = async |_: Message<Order>| Err::<(), _>(HandlerError::permanent("no account"));
+    let reject = async |_: Message<Order>| Err::<(), _>(HandlerError::permanent("no account"));
     let service = lab
         .idempotency()
         .build()?
-        .sqs(refuse)
+        .sqs(reject)
         .retries(SqsRetries::new(lab.sqs()));
     let mut queue = Queue::new();
     queue.send([&order("o-1").field("eventSourceARN", REFUNDS)]);

@@ -62,7 +62,7 @@ async fn a_function_on_its_own_clock_is_told_so() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-async fn a_request_that_the_router_refuses_is_named_as_the_cause() -> Result<(), TestError> {
+async fn a_request_that_the_router_rejects_is_named_as_the_cause() -> Result<(), TestError> {
     let router = async |_: http::Request<()>| http::Response::builder().status(404).body(());
     let wire = |_| Ok(service_fn(router));
     let end =

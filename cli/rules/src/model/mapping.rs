@@ -36,7 +36,7 @@ pub struct Mapping {
 
 impl Mapping {
     /// The environment variable with the ARNs of the queues whose mappings report failures,
-    /// separated by commas. The library refuses a batch from any other queue.
+    /// separated by commas. The library rejects a batch from any other queue.
     pub const NAMED_QUEUES: &str = "QUEUES_WITH_REPORT_BATCH_ITEM_FAILURES";
 
     /// Returns the batch size of a mapping that sets none.

@@ -177,7 +177,7 @@ pub struct Lack {
     /// The ARN of the queue or table, as a template would write it. `None` if the template has no
     /// expression for it that a statement could repeat.
     pub arn: Option<String>,
-    /// Whether a `Deny` or a permissions boundary refuses the call, so that another `Allow` would
+    /// Whether a `Deny` or a permissions boundary denies the call, so that another `Allow` would
     /// not help.
     pub is_denied: bool,
     /// `false` if the role may have the action after all, depending on a name that is unknown. Such
@@ -206,7 +206,7 @@ pub struct Table {
     pub ttl: Read<Option<String>>,
     /// Whether it can be restored to any second.
     pub has_recovery: Read<bool>,
-    /// Whether it refuses to be deleted.
+    /// Whether it is protected from deletion.
     pub is_protected: Read<bool>,
     /// Whether it is a global table with strong consistency.
     pub is_strongly_global: Read<bool>,

@@ -1,4 +1,4 @@
-//! The rule for values that AWS refuses, often after half of a stack is deployed.
+//! The rule for values that AWS rejects, often after half of a stack is deployed.
 //!
 //! The limits are those of [a mapping][mapping], [a queue][queue] and [Managed
 //! Instances][instances].

@@ -2,7 +2,7 @@
 //! (`{"Ref": "x"}`).
 //!
 //! `sam` and `aws` read JSON first, and then YAML with PyYAML. The parser here is a port of its
-//! sibling libyaml. A parser of YAML 1.2 refuses indentation that they accept.
+//! sibling libyaml. A parser of YAML 1.2 rejects indentation that they accept.
 
 use std::fmt;
 
@@ -69,7 +69,7 @@ fn beginnings(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// The reason why a text is refused, and the byte at which the parser has stopped.
+/// The reason why a text is rejected, and the byte at which the parser has stopped.
 #[derive(PartialEq)]
 struct Fault {
     text: String,
@@ -93,7 +93,7 @@ fn read(text: &str) -> Result<Value, Fault> {
     })
 }
 
-/// Reads a value of YAML. The parser's own type refuses a repeated key, of which PyYAML keeps the
+/// Reads a value of YAML. The parser's own type rejects a repeated key, of which PyYAML keeps the
 /// last.
 #[derive(Clone, Copy)]
 struct Nodes<'a>(&'a Budget);

@@ -375,10 +375,10 @@ fn a_table_of_another_stack_is_the_first_reason_why_permissions_are_not_checked(
 
 #[test]
 fn a_file_of_the_serverless_framework_is_told_how_to_get_its_template() {
-    let refusal =
+    let rejection =
         Template::parse("service: shop\nprovider: { name: aws }\nresources: { Resources: {} }")
             .unwrap_err();
-    assert!(refusal.contains("`serverless package`"), "{refusal}");
+    assert!(rejection.contains("`serverless package`"), "{rejection}");
 }
 
 #[test]

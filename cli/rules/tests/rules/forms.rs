@@ -39,7 +39,7 @@ fn a_file_is_read_as_sam_reads_it() {
 }
 
 #[test]
-fn a_file_with_invalid_bytes_is_refused() {
+fn a_file_with_invalid_bytes_is_rejected() {
     let bytes = [b"# \xe9\n", file("starter.yaml").as_bytes()].concat();
     assert_eq!(
         Template::from_bytes(&bytes).unwrap_err(),

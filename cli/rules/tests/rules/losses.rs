@@ -271,7 +271,7 @@ fn dead_letters_that_another_language_reads_are_not_called_safe() {
 }
 
 #[test]
-fn a_retention_that_the_library_refuses_does_not_pass() {
+fn a_retention_that_the_library_rejects_does_not_pass() {
     Stack::good().expect(&[
         ("variables/RETENTION_DAYS: 3650", ""),
         ("variables/RETENTION_DAYS: 2419200", "LI013?"),

@@ -89,7 +89,7 @@ fn the_sample_payment_is_the_first_event_of_the_repository_without_its_queue() {
     );
 }
 
-/// A deployed function would refuse an event of a queue that it does not name.
+/// A deployed function would reject an event of a queue that it does not name.
 #[test]
 fn the_sample_order_names_no_queue() {
     assert!(!file("templates/orders/events/order.json").contains("eventSourceARN"));

@@ -103,7 +103,7 @@ fn a_problem_names_numbers_and_the_parameters_with_which_it_shows() {
 }
 
 #[test]
-fn a_window_or_a_batch_that_lambda_refuses_is_named_next_to_its_other_problems() {
+fn a_window_or_a_batch_that_lambda_rejects_is_named_next_to_its_other_problems() {
     let sample = file("template.yaml");
     let (batch, window) = ("BatchSize: !Ref BatchSize", "!Ref BatchingWindow");
     for (written, instead, said) in [

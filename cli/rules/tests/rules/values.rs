@@ -288,7 +288,7 @@ fn each_row_and_default_that_a_parameter_can_reach_is_checked() {
 
 #[test]
 #[rustfmt::skip]
-fn a_rule_that_refuses_a_default_hides_no_stage() {
+fn a_rule_that_rejects_a_default_hides_no_stage() {
     let stack = Stack::good().with("parameters/Stage: { AllowedValues: [dev, prod] } | parameters/P: { Default: 180 }
         conditions/Prod: !Equals [!Ref Stage, prod]
         top/Rules: { Live: { RuleCondition: !Equals [!Ref Stage, prod], Assertions: [@test@] } }");

@@ -62,7 +62,7 @@ impl Mover<'_> {
                 (Err(failed), _) if !failed.blames_a_message => {
                     return Err(self.after_notes(failed.why, &batch));
                 }
-                (Err(failed), [only]) => self.refuse(only, &failed.why.sentence),
+                (Err(failed), [only]) => self.hold_rejected(only, &failed.why.sentence),
                 (Err(_), _) => batches.extend(batch.into_iter().rev().map(|message| vec![message])),
             }
         }
@@ -92,7 +92,7 @@ impl Mover<'_> {
         ))
     }
 
-    fn refuse(&mut self, message: &Message, why: &str) {
+    fn hold_rejected(&mut self, message: &Message, why: &str) {
         let why = self.after_notes(Failure::new(why.to_owned()), std::slice::from_ref(message));
         self.counts
             .hold(id(message), Reason::Rejected(why.sentence));
@@ -118,8 +118,10 @@ impl Mover<'_> {
                 accepted.push(message);
                 continue;
             }
-            match sent.failed.iter().find(|refused| refused.id == entry) {
-                Some(refusal) if !may_be_applied(refusal) => self.refuse(&message, reason(refusal)),
+            match sent.failed.iter().find(|failed| failed.id == entry) {
+                Some(rejection) if !may_be_applied(rejection) => {
+                    self.hold_rejected(&message, reason(rejection))
+                }
                 // SQS has an internal error for about one entry in several thousand. That is no
                 // reason to stop, so the message is reported and the redrive continues.
                 fault => {

@@ -297,7 +297,7 @@ fn a_mapping_of_the_stack_is_checked_with_its_function_from_elsewhere() {
 }
 
 #[test]
-fn a_function_of_another_region_is_refused() {
+fn a_function_of_another_region_is_rejected() {
     let arn = "arn:aws:lambda:eu-west-1:1:function:pay";
     Endpoint::new(|_, _| error("AccessDenied", "no"))
         .run(&["doctor", "--function", arn])
@@ -305,7 +305,7 @@ fn a_function_of_another_region_is_refused() {
 }
 
 #[test]
-fn a_function_of_another_account_is_refused() {
+fn a_function_of_another_account_is_rejected() {
     let [own, other] =
         [1, 2].map(|account| format!("arn:aws:lambda:us-east-1:{account}:function:pay"));
     let all = json!({"EventSourceMappings": [reader(&own)]});

@@ -74,7 +74,7 @@ fn json_has_the_code_the_weight_and_the_fix() {
 }
 
 #[test]
-fn a_file_that_is_not_a_template_is_refused_by_its_name() {
+fn a_file_that_is_not_a_template_is_rejected_by_its_name() {
     for (arguments, why) in [
         (&["check"][..], "<TEMPLATE>"),
         (&["check", "missing.yaml"], "can't read missing.yaml: "),

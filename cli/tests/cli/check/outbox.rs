@@ -214,7 +214,7 @@ fn a_deployed_function_that_may_scan_is_not_yet_a_relay() {
 
 #[test]
 fn an_outbox_that_is_missing_or_unreadable_does_not_pass() {
-    for (refusal, code, said) in [
+    for (rejection, code, said) in [
         (
             "ResourceNotFoundException",
             1,
@@ -222,7 +222,7 @@ fn an_outbox_that_is_missing_or_unreadable_does_not_pass() {
         ),
         ("AccessDenied", 3, "not checked  the outbox of shop"),
     ] {
-        let answer = Some(("DescribeTable", error(refusal, "no")));
+        let answer = Some(("DescribeTable", error(rejection, "no")));
         doctor_with(&[TABLE], "Batch", &[], answer).expect(code, &[said]);
     }
 }

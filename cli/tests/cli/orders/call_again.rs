@@ -184,7 +184,7 @@ async fn nothing_is_changed_in_a_dry_run_or_by_wrong_arguments() {
 }
 
 #[tokio::test]
-async fn a_running_attempt_and_an_expired_record_are_refused() {
+async fn a_running_attempt_and_an_expired_record_are_rejected() {
     let (scene, line) = (Scene::uncharged().await, call_again("o-1"));
     scene.run(&line).expect(0, &[]);
     // This attempt's lease ends in an hour, however long the test takes.
@@ -249,7 +249,7 @@ async fn after_a_lost_reply_the_command_does_not_deny_its_write() {
     assert_eq!(scene.redrive(&["o-1"]).await, one_shipped());
 }
 
-/// The function refuses each of these steps, even the one that is stored as a permanent failure.
+/// The function blocks each of these steps, even the one that is stored as a permanent failure.
 #[tokio::test]
 async fn a_stored_step_without_a_time_is_shown_allowed_and_resolved() {
     let scene = Scene::start(Rules::All, &[]).await;

@@ -167,7 +167,7 @@ async fn a_refunded_sale_is_declined_only_if_it_is_resolved() {
 
 /// The id of the second key's `run` is hashed, and for the third, that of the parked record, too.
 #[tokio::test]
-async fn a_reprocessed_record_is_refused_whatever_the_length_of_its_key() {
+async fn a_reprocessed_record_is_rejected_whatever_the_length_of_its_key() {
     for length in [3, 1_010, 2_000] {
         let key = "k".repeat(length);
         let parked = Parked::start(&key, Rules::CannotSearch, &[Fate::LosesItsAnswer]).await;
@@ -176,10 +176,10 @@ async fn a_reprocessed_record_is_refused_whatever_the_length_of_its_key() {
             .run(&resolve(PAID).replace("o-1", &key))
             .expect(0, &["stored"]);
         assert_eq!(parked.finish().await, sold(1, &["confirmed"]));
-        let refusal = ["already reprocessed", "#if-it-is-too-late"];
+        let rejection = ["already reprocessed", "#if-it-is-too-late"];
         parked
             .scene
-            .expect_no_change(&decline().replace("o-1", &key), 1, &refusal)
+            .expect_no_change(&decline().replace("o-1", &key), 1, &rejection)
             .await;
     }
 }
@@ -203,7 +203,7 @@ async fn the_result_of_a_reprocessing_is_replaced_whatever_markers_its_key_has()
 }
 
 #[tokio::test]
-async fn a_hashed_id_is_refused_because_it_does_not_lead_to_the_reprocessing() {
+async fn a_hashed_id_is_rejected_because_it_does_not_lead_to_the_reprocessing() {
     let parked = Parked::start(&"k".repeat(2_000), Rules::All, &[]).await;
     let item = parked
         .scene
@@ -229,7 +229,7 @@ async fn a_hashed_id_is_refused_because_it_does_not_lead_to_the_reprocessing() {
 }
 
 #[tokio::test]
-async fn a_running_reprocessing_is_refused_until_it_has_given_up() {
+async fn a_running_reprocessing_is_rejected_until_it_has_given_up() {
     let parked = Parked::refunded().await;
     parked.scene.go_to_days_ago(0);
     let running = async |_| {

@@ -18,7 +18,7 @@ pub(super) struct Observed {
     pub(super) calls: Vec<Call>,
     /// The inputs that the source has given up, counted from 1.
     pub(super) failed_inputs: BTreeSet<usize>,
-    /// Each input that it has failed, parked, skipped or refused, by its number.
+    /// Each input that it has failed, parked, skipped or answered with 4xx, by its number.
     pub(super) rejections: BTreeMap<usize, Rejection>,
     /// Whether it has changed an item of the user's tables, or has run a handler without protection.
     pub(super) writes: bool,

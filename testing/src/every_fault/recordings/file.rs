@@ -92,7 +92,7 @@ impl TableItem {
 pub(super) struct Retry {
     /// The moment's idempotency records that it reaches.
     pub(super) records: BTreeSet<String>,
-    /// The inputs that it fails, parks, skips or refuses, counted from 1.
+    /// The inputs that it fails, parks, skips or answers with 4xx, counted from 1.
     pub(super) rejected_inputs: BTreeSet<usize>,
     pub(super) repeated_calls: Vec<RepeatedCall>,
     /// Whether it changes an item of the user's tables, or runs a handler without protection.

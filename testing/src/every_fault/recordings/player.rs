@@ -272,7 +272,8 @@ fn calls(run: &Run<'_>) -> Vec<Call> {
     run.log.timeline.calls().map(to_call).collect()
 }
 
-/// Says how the function has failed, parked, skipped or refused an input, if it has.
+/// Says how the function has rejected an input, if it has: failed, parked, skipped or answered with
+/// 4xx.
 fn describe_rejection(number: usize, is_done: bool, deliveries: &[Deliveries]) -> Option<String> {
     let last = deliveries.last()?;
     let mut reports = last.reports().iter();
@@ -318,7 +319,7 @@ fn rejection_cause(reports: &[Reported], ids_with_steps: &BTreeSet<String>) -> R
         match report.reason {
             Some(Reason::Decode) => return RejectionCause::Undecodable,
             Some(Reason::Step) => return RejectionCause::StepOrRun,
-            // If the crate refuses a step, the handler returns that error as its own.
+            // If the crate blocks a step, the handler returns that error as its own.
             Some(Reason::Handler) if has_steps => return RejectionCause::StepOrRun,
             _ if report.belongs_to_run && report.error.is_some() => {
                 return RejectionCause::StepOrRun;

@@ -65,7 +65,7 @@ pub(super) enum IdChange {
     Request,
 }
 
-/// An input that the function has failed, parked, skipped or refused.
+/// An input that the function has failed, parked, skipped or answered with 4xx.
 #[derive(Clone)]
 pub(super) struct Rejection {
     pub(super) description: String,

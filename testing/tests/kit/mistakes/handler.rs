@@ -79,7 +79,7 @@ pub(super) struct Payment {
     pub(super) amount: u64,
 }
 
-/// A provider that merges charges with one key, and refuses other parameters under it.
+/// A provider that merges charges with one key, and rejects other parameters under it.
 #[derive(Default)]
 struct Provider {
     charges: Mutex<BTreeMap<String, (u64, String)>>,

@@ -194,7 +194,7 @@ async fn a_deleted_item_and_a_removed_attribute_stay_gone() -> Result<(), TestEr
 }
 
 #[tokio::test]
-async fn real_time_and_an_input_that_always_fails_are_refused() -> Result<(), TestError> {
+async fn real_time_and_an_input_that_always_fails_are_rejected() -> Result<(), TestError> {
     let Some(directory) = directory_while_adding() else {
         return Ok(());
     };

@@ -105,11 +105,11 @@ pub(super) fn lacks(role: &Role<'_>, actions: &[&str], target: &Target<'_>) -> V
     let completes_statement = |action| {
         needs_a_statement && role.grant_depends_on_a_name(action, &target.arn, target.resource)
     };
-    let refused = actions
+    let denied = actions
         .iter()
         .zip(decisions)
         .filter(|(_, decision)| *decision != Ok(Decision::Allowed));
-    refused
+    denied
         .map(|(&action, decision)| match decision {
             Err(why) if !completes_statement(action) => Err(why),
             _ => Ok(Lack {

@@ -27,7 +27,7 @@ pub(super) struct Role<'a> {
 pub(super) enum Decision {
     Allowed,
     NotAllowed,
-    /// A `Deny` or the permissions boundary refuses it, so another `Allow` does not help.
+    /// A `Deny` or the permissions boundary denies it, so another `Allow` does not help.
     Denied,
 }
 

@@ -75,7 +75,7 @@ pub(super) fn explore<'a, T>(
     let mut scripts = VecDeque::from([Vec::new()]);
     let mut doubt = None;
     let mut is_possible = false;
-    let mut refused = BTreeMap::<Vec<usize>, BTreeSet<usize>>::new();
+    let mut rejected = BTreeMap::<Vec<usize>, BTreeSet<usize>>::new();
     for _ in 0..MAX_SCENES {
         let Some(script) = scripts.pop_front() else {
             break;
@@ -87,8 +87,8 @@ pub(super) fn explore<'a, T>(
         let result = read(&scene);
         scene.is_read.set(true);
         let met = scene.choices.borrow().len();
-        let refusal = scene.refusal();
-        if refusal.is_none() && !scene.lacks_a_row() {
+        let rejection = scene.rejection();
+        if rejection.is_none() && !scene.lacks_a_row() {
             is_possible = true;
             doubt = doubt.or(scene.doubt.take());
             keep(&scene, result);
@@ -96,19 +96,19 @@ pub(super) fn explore<'a, T>(
             scene.choices.borrow_mut().truncate(met);
         }
         let choices = scene.choices.borrow();
-        // If the template's `Rules` refuse every value that it mentions for a parameter, it may
+        // If the template's `Rules` reject every value that it mentions for a parameter, it may
         // still be deployable with some other value. Add a scene for that.
         for (place, choice) in choices.iter().enumerate().take(met) {
             let parameter = document.parameters.get(&*choice.name);
             if parameter.is_some_and(|parameter| parameter.has_other_values)
-                && refusal
+                && rejection
                     .iter()
                     .flatten()
                     .any(|test| refers_to(test, &choice.name))
             {
                 let before = choices.iter().take(place).map(|choice| choice.taken);
                 let script: Vec<_> = before.chain([choice.options]).collect();
-                let values = refused.entry(script.clone()).or_default();
+                let values = rejected.entry(script.clone()).or_default();
                 if values.insert(choice.taken) && values.len() == choice.options {
                     scripts.push_back(script);
                 }
@@ -289,9 +289,9 @@ impl<'a> Scene<'a> {
         })
     }
 
-    /// Returns the condition and the assertion of an entry in the template's `Rules` that refuses
-    /// this scene. An entry that can't be evaluated refuses nothing.
-    fn refusal(&self) -> Option<[&'a Value; 2]> {
+    /// Returns the condition and the assertion of an entry in the template's `Rules` that rejects
+    /// this scene. An entry that can't be evaluated rejects nothing.
+    fn rejection(&self) -> Option<[&'a Value; 2]> {
         let is_about_a_choice = |rule: &&Value| {
             let choices = self.choices.borrow();
             choices

@@ -57,10 +57,10 @@ impl Plan<'_> {
             let why = format!("the record of its message stays: {id} is {state}");
             return Some((why, Topic::ForgetRun));
         }
-        let is_refused = self
+        let is_parked_named = self
             .kept_parked(found)
             .is_some_and(|id| self.named.contains(id));
-        is_refused.then(|| ("its parked record stays".to_owned(), Topic::ForgetRun))
+        is_parked_named.then(|| ("its parked record stays".to_owned(), Topic::ForgetRun))
     }
 
     /// Returns why a planned deletion is no longer safe. `message` and `runs` are the other records

@@ -136,7 +136,7 @@ fn unfinished_keeps_each_record_whose_key_has_work() {
 }
 
 #[test]
-fn a_run_stays_if_its_message_keeps_work_or_was_refused() {
+fn a_run_stays_if_its_message_keeps_work_or_is_named_but_stays() {
     let only_run = arguments(&[RUN]);
     let both = arguments(&[MESSAGE, RUN]);
     for (arguments, deletions, message, expected) in [
@@ -151,7 +151,7 @@ fn a_run_stays_if_its_message_keeps_work_or_was_refused() {
 }
 
 #[test]
-fn a_reprocessing_stays_only_if_its_parked_record_was_refused() {
+fn a_reprocessing_stays_only_if_its_parked_record_is_named_but_stays() {
     let single = arguments(&[REPROCESSING]);
     let both = arguments(&[MESSAGE, REPROCESSING]);
     let found = Found {

@@ -69,7 +69,7 @@ async fn a_row_with_two_keys_settles_neither_order() {
 }
 
 #[tokio::test]
-async fn blank_lines_are_ignored_but_a_shifted_row_is_refused() {
+async fn blank_lines_are_ignored_but_a_shifted_row_is_rejected() {
     let outage = Outage::between_two_orders(2).await;
     let file = csv(&outage.rows);
     let told = outage.reconcile_file(&format!("{file}\n  \n,,,,,\n"), 3, "--dry-run");
@@ -80,7 +80,7 @@ async fn blank_lines_are_ignored_but_a_shifted_row_is_refused() {
 }
 
 #[tokio::test]
-async fn an_amount_with_an_exponent_is_refused() {
+async fn an_amount_with_an_exponent_is_rejected() {
     let outage = Outage::between_two_orders(2).await;
     let file = csv(&outage.rows);
     for (plain, exponent) in [("\"9.00\"", "9.00E+00"), (",0.00,", ",0e-2,")] {

@@ -238,7 +238,7 @@ impl Outage {
         assert_eq!(self.scene.sandbox.records().await.unwrap(), before);
     }
 
-    pub(super) async fn expect_refusal(&self, rows: &[Row], reason: &str) {
+    pub(super) async fn expect_rejection(&self, rows: &[Row], reason: &str) {
         self.expect_no_change(|options| self.reconcile(rows, options), 1, reason)
             .await;
     }

@@ -84,11 +84,11 @@ impl Outage {
         changed.plan(&changed.rows)
     }
 
-    async fn expect_refusal_without_keys(&self) {
+    async fn expect_rejection_without_keys(&self) {
         let short = self.edited(|row| row.reference.truncate(20));
-        self.expect_refusal(&short, NO_KEYS).await;
+        self.expect_rejection(&short, NO_KEYS).await;
         let own_keys = self.edited(|row| row.reference.clone_from(&row.order));
-        self.expect_refusal(&own_keys, NO_KEYS).await;
+        self.expect_rejection(&own_keys, NO_KEYS).await;
     }
 }
 
@@ -121,9 +121,9 @@ async fn an_export_of_a_partial_outage_is_trusted_as_far_as_it_is_proved() {
         (outage.edited(|row| row.amount = "9"), NO_RESULTS),
         (Vec::new(), NO_KEYS),
     ] {
-        outage.expect_refusal(&rows, reason).await;
+        outage.expect_rejection(&rows, reason).await;
     }
-    outage.expect_refusal_without_keys().await;
+    outage.expect_rejection_without_keys().await;
 
     let ends_early = outage.only(|row| row.time < 30 * HOUR);
     let plan = outage.plan(&ends_early);
@@ -138,9 +138,9 @@ async fn an_export_of_a_partial_outage_is_trusted_as_far_as_it_is_proved() {
 }
 
 #[tokio::test]
-async fn an_export_without_keys_is_refused_although_no_order_was_declined() {
+async fn an_export_without_keys_is_rejected_although_no_order_was_declined() {
     let outage = Weekend::PartialWithoutDeclines.outage().await;
-    outage.expect_refusal_without_keys().await;
+    outage.expect_rejection_without_keys().await;
 }
 
 #[tokio::test]
@@ -161,7 +161,7 @@ async fn an_export_of_a_total_outage_is_trusted_as_far_as_it_is_proved() {
     }
 
     let one_of_two_shops = Vec::from_iter(outage.rows.iter().step_by(2).cloned());
-    outage.expect_refusal(&one_of_two_shops, GAP).await;
+    outage.expect_rejection(&one_of_two_shops, GAP).await;
     let with_a_hole = csv(&outage.only(|row| !is_in_the_middle(row)));
     let command = |yes: &str| outage.reconcile_file(&with_a_hole, outage.rows.len(), yes);
     outage.expect_no_change(command, 1, "different ids").await;

@@ -1,4 +1,4 @@
-//! The sandbox refuses what DynamoDB refuses, and takes its valid neighbors.
+//! The sandbox rejects what DynamoDB rejects, and takes its valid neighbors.
 
 use std::collections::HashMap;
 
@@ -47,7 +47,7 @@ fn is_invalid<T>(answer: Result<T, impl ProvideErrorMetadata>) -> bool {
 }
 
 /// Returns whether an update is invalid alone, and in a transaction.
-async fn refusals(lab: &Sandbox, update: &str, condition: Option<&str>) -> [bool; 2] {
+async fn rejections(lab: &Sandbox, update: &str, condition: Option<&str>) -> [bool; 2] {
     let values = values(&format!("{update} {condition:?}"));
     let names = update
         .contains("#key")
@@ -86,7 +86,7 @@ async fn is_invalid_action(lab: &Sandbox, update: Update) -> bool {
 }
 
 #[tokio::test]
-async fn invalid_updates_are_refused_alone_and_in_transactions() -> Result<(), TestError> {
+async fn invalid_updates_are_rejected_alone_and_in_transactions() -> Result<(), TestError> {
     let lab = orders().start().await?;
     let mut wrong = Vec::new();
     for (invalid, valid) in [
@@ -112,9 +112,9 @@ async fn invalid_updates_are_refused_alone_and_in_transactions() -> Result<(), T
         ("SET placed = :text", "SET placed = :ten"),
     ] {
         for (update, expected) in [(invalid, true), (valid, false)] {
-            let refused = refusals(&lab, update, None).await;
-            if refused != [expected; 2] {
-                wrong.push(format!("{update}: {refused:?}"));
+            let rejected = rejections(&lab, update, None).await;
+            if rejected != [expected; 2] {
+                wrong.push(format!("{update}: {rejected:?}"));
             }
         }
     }
@@ -123,7 +123,7 @@ async fn invalid_updates_are_refused_alone_and_in_transactions() -> Result<(), T
 }
 
 #[tokio::test]
-async fn invalid_conditions_are_refused_in_writes_and_filters() -> Result<(), TestError> {
+async fn invalid_conditions_are_rejected_in_writes_and_filters() -> Result<(), TestError> {
     let lab = orders().start().await?;
     let one_of = |count| format!("a IN ({})", vec![":ten"; count].join(","));
     let chain = |count| format!("NOT {}", vec!["a = :ten"; count].join(" OR "));
@@ -145,16 +145,16 @@ async fn invalid_conditions_are_refused_in_writes_and_filters() -> Result<(), Te
         (&chain(151), &chain(150)),
     ] {
         for (condition, expected) in [(invalid, true), (valid, false)] {
-            let [alone, together] = refusals(&lab, "REMOVE b", Some(condition)).await;
+            let [alone, together] = rejections(&lab, "REMOVE b", Some(condition)).await;
             let scan = lab
                 .client()
                 .scan()
                 .table_name("orders")
                 .filter_expression(condition);
             let scan = scan.set_expression_attribute_values(values(condition));
-            let refused = [alone, together, is_invalid(scan.send().await)];
-            if refused != [expected; 3] {
-                wrong.push(format!("{condition:.40}: {refused:?}"));
+            let rejected = [alone, together, is_invalid(scan.send().await)];
+            if rejected != [expected; 3] {
+                wrong.push(format!("{condition:.40}: {rejected:?}"));
             }
         }
     }
@@ -167,7 +167,7 @@ async fn a_failed_condition_hides_no_invalid_update() -> Result<(), TestError> {
     let lab = orders().start().await?;
     for update in ["SET a = :missing", "REMOVE a.#missing", "SET a = a + :text"] {
         assert_eq!(
-            refusals(&lab, update, Some("attribute_exists(id)")).await,
+            rejections(&lab, update, Some("attribute_exists(id)")).await,
             [true; 2],
             "{update}"
         );
@@ -176,7 +176,7 @@ async fn a_failed_condition_hides_no_invalid_update() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-async fn an_empty_map_of_values_is_refused_in_a_transaction() -> Result<(), TestError> {
+async fn an_empty_map_of_values_is_rejected_in_a_transaction() -> Result<(), TestError> {
     let update = Update::builder()
         .table_name("orders")
         .key("id", S("o-1".into()))
@@ -190,7 +190,7 @@ async fn an_empty_map_of_values_is_refused_in_a_transaction() -> Result<(), Test
 async fn an_invalid_condition_does_not_commit_the_alternative() -> Result<(), TestError> {
     let lab = orders().start().await?;
     let handle = async |_: Message<u8>| {
-        // The library would refuse this in its own `Update`.
+        // The library would reject this in its own `Update`.
         let update = Update::builder()
             .table_name("orders")
             .key("id", S("o-1".into()))
@@ -299,8 +299,8 @@ async fn a_mistake_in_a_table_is_named_at_the_start() {
 async fn one_index_for_each_attribute_of_a_long_key_catches_unusable_values()
 -> Result<(), TestError> {
     let key = ["tenant", "region", "sku"];
-    let refused = orders().index("orders", "by-all", key).start().await;
-    let error = refused.unwrap_err().to_string();
+    let rejected = orders().index("orders", "by-all", key).start().await;
+    let error = rejected.unwrap_err().to_string();
     assert!(
         error.contains("add one index for each attribute"),
         "{error}"
@@ -323,13 +323,13 @@ async fn one_index_for_each_attribute_of_a_long_key_catches_unusable_values()
 #[tokio::test]
 async fn a_query_takes_an_empty_value_only_in_its_filter() -> Result<(), TestError> {
     let lab = orders().start().await?;
-    for (key, filter, is_refused) in [(":empty", ":text", true), (":text", ":empty", false)] {
+    for (key, filter, is_rejected) in [(":empty", ":text", true), (":text", ":empty", false)] {
         let query = lab.client().query().table_name("orders");
         let query = query
             .key_condition_expression(format!("id = {key}"))
             .filter_expression(format!("note = {filter}"))
             .set_expression_attribute_values(values(":empty :text"));
-        assert_eq!(is_invalid(query.send().await), is_refused, "{key}");
+        assert_eq!(is_invalid(query.send().await), is_rejected, "{key}");
     }
     Ok(())
 }
@@ -339,9 +339,9 @@ async fn a_projection_needs_a_placeholder_for_a_name_with_an_underscore_first()
 -> Result<(), TestError> {
     let lab = orders().start().await?;
     let scan = lab.client().scan().table_name("orders");
-    for (names, is_refused) in [("id, _version", true), ("id, parts[0].the_sku", false)] {
+    for (names, is_rejected) in [("id, _version", true), ("id, parts[0].the_sku", false)] {
         let answer = scan.clone().projection_expression(names).send().await;
-        assert_eq!(is_invalid(answer), is_refused, "{names}");
+        assert_eq!(is_invalid(answer), is_rejected, "{names}");
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The [rules] by which SQS refuses a `SendMessageBatch`, or one of its entries.
+//! The [rules] by which SQS rejects a `SendMessageBatch`, or one of its entries.
 //!
 //! [rules]: https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_SendMessageBatch.html
 
@@ -13,10 +13,10 @@ const MAX_BYTES: usize = 1024 * 1024;
 const INVALID: &str = "InvalidParameterValue";
 
 /// The code of an error, and its message.
-pub(super) type Refusal = (&'static str, &'static str);
+pub(super) type Rejection = (&'static str, &'static str);
 
-/// Returns the reason to refuse a whole request.
-pub(super) fn check_request(entries: &[Value], is_fifo: bool) -> Option<Refusal> {
+/// Returns the reason to reject a whole request.
+pub(super) fn check_request(entries: &[Value], is_fifo: bool) -> Option<Rejection> {
     let ids: HashSet<&str> = entries.iter().map(|entry| text(&entry["Id"])).collect();
     let one_lacks = |name| entries.iter().any(|entry| entry.get(name).is_none());
     Some(if entries.is_empty() {
@@ -41,8 +41,8 @@ pub(super) fn check_request(entries: &[Value], is_fifo: bool) -> Option<Refusal>
     })
 }
 
-/// Returns the reason to refuse one entry.
-pub(super) fn check_entry(entry: &Value, is_fifo: bool) -> Option<Refusal> {
+/// Returns the reason to reject one entry.
+pub(super) fn check_entry(entry: &Value, is_fifo: bool) -> Option<Rejection> {
     let is_id =
         |id: &str| matches!(id.len(), 1..=128) && id.bytes().all(|byte| byte.is_ascii_graphic());
     let group = entry["MessageGroupId"].as_str();

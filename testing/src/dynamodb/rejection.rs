@@ -1,4 +1,4 @@
-//! Why DynamoDB refuses the expressions of a request.
+//! Why DynamoDB rejects the expressions of a request.
 //!
 //! The texts use DynamoDB's wording, because the library hides any other text from a store as
 //! possible user data.
@@ -36,7 +36,7 @@ impl Kind {
     }
 }
 
-pub(super) enum Refusal<'a> {
+pub(super) enum Rejection<'a> {
     /// This member of the request, with names or values, is an empty map.
     EmptyMap(&'static str),
     /// A query asks for a key that is empty.
@@ -46,7 +46,7 @@ pub(super) enum Refusal<'a> {
     Parameter(String),
 }
 
-impl Refusal<'_> {
+impl Rejection<'_> {
     pub(super) fn parameter(error: impl fmt::Display) -> Self {
         Self::Parameter(error.to_string())
     }
@@ -67,7 +67,7 @@ pub(super) enum Fault<'a> {
     BoundsReversed,
 }
 
-impl fmt::Display for Refusal<'_> {
+impl fmt::Display for Rejection<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::EmptyMap(member) => write!(f, "{member} must not be empty"),
