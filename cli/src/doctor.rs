@@ -121,7 +121,7 @@ fn settings(variables: Variables, parameters: Vec<(String, String)>) -> Settings
 
 /// Adds a "not checked" result if `--outbox-variable` names a variable that no function has. With a
 /// mistyped name, the rules for the outbox would silently be skipped.
-fn doubt_outbox(reports: &mut [(String, Report)], settings: &Settings) {
+fn check_outbox_variable(reports: &mut [(String, Report)], settings: &Settings) {
     const RELAY: &str = "LI039";
     let has_outbox = reports.iter().any(|(_, report)| {
         report.passed.iter().any(|passed| passed.code == RELAY)
@@ -149,7 +149,7 @@ fn show(
     fixes_for: FixesFor,
     options: &ReportOptions,
 ) -> Result<Exit, Failure> {
-    doubt_outbox(&mut reports, settings);
+    check_outbox_variable(&mut reports, settings);
     if options.json {
         let named = reports.iter().map(|(name, report)| Named { name, report });
         print_json(&named.collect::<Vec<_>>())?;

@@ -103,7 +103,7 @@ pub(crate) struct Results {
     /// For each topic, the problem whose fix asks for the most, together with that amount. See
     /// `Problem::demanding`.
     problems: BTreeMap<String, (u64, Finding)>,
-    doubt: Option<String>,
+    why_unchecked: Option<String>,
 }
 
 impl Results {
@@ -117,8 +117,8 @@ impl Results {
         }
     }
 
-    pub(crate) fn doubt(&mut self, why: &Unread) {
-        self.doubt.get_or_insert_with(|| why.to_string());
+    pub(crate) fn mark_unchecked(&mut self, why: &Unread) {
+        self.why_unchecked.get_or_insert_with(|| why.to_string());
     }
 }
 
@@ -130,7 +130,7 @@ impl Tally {
 
     /// Notes a part that could not be read.
     pub(crate) fn unread(&mut self, subject: &str, why: &Unread) {
-        self.results_for("all", subject).doubt(why);
+        self.results_for("all", subject).mark_unchecked(why);
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -140,8 +140,15 @@ impl Tally {
     pub(crate) fn into_report(self) -> Report {
         let mut report = self.report;
         report.notes.extend(self.notes);
-        for ((code, subject), Results { problems, doubt }) in self.results {
-            match doubt {
+        for (
+            (code, subject),
+            Results {
+                problems,
+                why_unchecked,
+            },
+        ) in self.results
+        {
+            match why_unchecked {
                 _ if !problems.is_empty() => report
                     .problems
                     .extend(problems.into_values().map(|(_, found)| found)),

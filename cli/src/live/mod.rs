@@ -372,7 +372,7 @@ async fn mappings(
                 && let Err(why) =
                     readers::keep_dead_letters(clients, &redrive.target, all, settings).await
             {
-                redrive.doubt = Some(why);
+                redrive.uncertainty = Some(why);
             }
             mapping.rival_by_table =
                 readers::rival_by_table(clients, found, all, table, role, settings).await;

@@ -40,7 +40,7 @@ async fn redrive(clients: &Clients, policy: &str, absent: &mut Vec<String>) -> R
         target: target.to_owned(),
         receives: number("maxReceiveCount", receives, Redrive::DEFAULT_RECEIVES),
         has_alarm: None,
-        doubt: dead_letters.as_ref().err().cloned(),
+        uncertainty: dead_letters.as_ref().err().cloned(),
         dead_letters: dead_letters.map(|found| Box::new(queue(target, &found))),
     })
 }

@@ -95,14 +95,14 @@ pub(super) async fn rival_by_table(
         }
         Ok(None)
     };
-    let mut doubt = Ok(None);
+    let mut first_error = Ok(None);
     for other in others(mapping, all) {
         match differs(other).await {
             found @ Ok(Some(_)) => return found,
-            answer => doubt = doubt.and(answer),
+            answer => first_error = first_error.and(answer),
         }
     }
-    doubt
+    first_error
 }
 
 /// Checks that no function can lose the messages of a dead-letter queue. A reader could lose them

@@ -10,13 +10,13 @@ use lambda_idempotency::internal::Record;
 
 use super::assessment::Assessment;
 use super::conflicts::{Rival, is_open};
-use super::doubt::Doubt;
 use super::forecast::{
     ends_soon, has_unreadable_record, outlives_steps, overtakes, why_it_would_not_run,
 };
 use super::holds::Reason;
 use super::judge::{Judge, Verdict};
 use super::risks::Risks;
+use super::suspicion::Suspicion;
 use crate::args::Redrive;
 use crate::explain::Topic;
 
@@ -28,10 +28,10 @@ pub(super) struct Facts {
     /// the two bodies was applied.
     moved_rival: Option<String>,
     /// Why the forecast may be wrong, if it may.
-    doubt: Option<Doubt>,
-    /// Whether `--accept` can clear the doubt. It can if the message would continue earlier work,
+    suspicion: Option<Suspicion>,
+    /// Whether `--accept` can clear the suspicion. It can if the message would continue earlier work,
     /// and the only problem is that the record's fingerprint was made with other settings.
-    is_doubt_acceptable: bool,
+    is_suspicion_acceptable: bool,
     /// Why the handler would not run for the message, or `None` if it would run.
     obstacle: Option<(Topic, &'static str)>,
     is_done: bool,
@@ -67,7 +67,8 @@ impl Facts {
         let continues =
             would_run && (assessment.steps > 0 || has_begun_step || judge.uses_identity);
         let uncompared = assessment.uncompared.as_ref();
-        let is_about_settings = verdict.doubt == uncompared.map(|stored| judge.uncompared(stored));
+        let is_about_settings =
+            verdict.suspicion == uncompared.map(|stored| judge.uncompared(stored));
         Self {
             rival: None,
             moved_rival: if is_open(assessment) {
@@ -75,8 +76,8 @@ impl Facts {
             } else {
                 None
             },
-            doubt: verdict.doubt.clone(),
-            is_doubt_acceptable: continues && is_about_settings,
+            suspicion: verdict.suspicion.clone(),
+            is_suspicion_acceptable: continues && is_about_settings,
             obstacle: (!would_run).then(|| why_it_would_not_run(assessment)),
             is_done: assessment.is_done,
             repeats_work: assessment.repeats_work,
@@ -97,13 +98,13 @@ impl Facts {
         }
     }
 
-    /// Returns the doubt about the forecast, unless `--accept` clears it.
-    fn doubt(&self, overrides: &Overrides<'_>) -> Option<&Doubt> {
-        let is_cleared = self.is_doubt_acceptable && overrides.accepts_by_id;
+    /// Returns the suspicion about the forecast, unless `--accept` clears it.
+    fn suspicion(&self, overrides: &Overrides<'_>) -> Option<&Suspicion> {
+        let is_cleared = self.is_suspicion_acceptable && overrides.accepts_by_id;
         if is_cleared {
             None
         } else {
-            self.doubt.as_ref()
+            self.suspicion.as_ref()
         }
     }
 
@@ -170,8 +171,8 @@ pub(super) fn decide(facts: &Facts, overrides: &Overrides<'_>) -> Action {
     if facts.repeats_work && !overrides.repeat_expired {
         return Action::Hold(Reason::Expired);
     }
-    if let Some(doubt) = facts.doubt(overrides) {
-        return Action::Hold(Reason::Unchecked(doubt.clone()));
+    if let Some(suspicion) = facts.suspicion(overrides) {
+        return Action::Hold(Reason::Unchecked(suspicion.clone()));
     }
     if facts.overtakes {
         return Action::Hold(Reason::KeyInUse);
@@ -212,7 +213,7 @@ pub(super) fn blocks_group(action: &Action, facts: &Facts, overrides: &Overrides
         Action::Hold(Reason::Conflict(_) | Reason::EarlierRedrive(_) | Reason::NeedsAccept(_)) => {
             true
         }
-        Action::Hold(_) => !facts.is_done || facts.doubt(overrides).is_some(),
+        Action::Hold(_) => !facts.is_done || facts.suspicion(overrides).is_some(),
     }
 }
 
@@ -239,8 +240,8 @@ mod tests {
             match word {
                 "rival" => facts.rival = Some(Rival::default()),
                 "moved-rival" => facts.moved_rival = Some("moved".to_owned()),
-                "doubt" => facts.doubt = Some(Doubt::Uncompared(None)),
-                "acceptable" => facts.is_doubt_acceptable = true,
+                "doubt" => facts.suspicion = Some(Suspicion::Uncompared(None)),
+                "acceptable" => facts.is_suspicion_acceptable = true,
                 "duplicate" | "running" => facts.obstacle = Some((Topic::InProgress, "")),
                 "done" => facts.is_done = true,
                 "expired" => facts.repeats_work = true,

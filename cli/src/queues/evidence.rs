@@ -460,7 +460,7 @@ fn shown(name: &str) -> &str {
 /// Returns the values of a message, each with its place. The outer ones come first.
 fn values(message: &Message) -> Vec<(String, String)> {
     let mut found = Vec::new();
-    let attributes = identity::marked(message, identity::doubtful_id(message)).message_attributes;
+    let attributes = identity::marked(message, identity::unverified_id(message)).message_attributes;
     for (name, attribute) in attributes.into_iter().flatten() {
         let value = attribute.string_value.unwrap_or_default();
         found.push(match value.rsplit_once(':') {

@@ -1,10 +1,10 @@
 //! The messages that a redrive leaves in the dead-letter queue for a person to decide on.
 
 use super::conflicts::Rival;
-use super::doubt::Doubt;
 use super::forecast::{EXPIRED, LOSES_STEPS, OVERTAKES, WAITING};
 use super::notes;
 use super::sources::UNKNOWN_SOURCE;
+use super::suspicion::Suspicion;
 use crate::explain::Topic;
 use crate::output::Exit;
 
@@ -23,7 +23,7 @@ pub(super) enum Reason {
     /// The record has expired or soon will, so work could be repeated.
     Expired,
     /// The forecast may be wrong.
-    Unchecked(Doubt),
+    Unchecked(Suspicion),
     /// The last attempt for the key was made for a different body.
     KeyInUse,
     /// The message is not done, and the handler would not run for it.
@@ -49,7 +49,7 @@ impl Reason {
             Self::Conflict(_) => Topic::Conflict,
             Self::EarlierRedrive(_) => Topic::EarlierRedrive,
             Self::Expired => Topic::Expired,
-            Self::Unchecked(doubt) => doubt.topic(),
+            Self::Unchecked(suspicion) => suspicion.topic(),
             Self::KeyInUse => Topic::KeyInUse,
             Self::WouldNotRun(topic, _) => *topic,
             Self::NoRoom => Topic::NoRoom,
@@ -67,7 +67,7 @@ impl Reason {
             Self::Conflict(rival) => rival.summary(false),
             Self::EarlierRedrive(rival) => notes::summary(rival),
             Self::Expired => EXPIRED.to_owned(),
-            Self::Unchecked(doubt) => doubt.summary(),
+            Self::Unchecked(suspicion) => suspicion.summary(),
             Self::KeyInUse => OVERTAKES.to_owned(),
             Self::WouldNotRun(_, why) => (*why).to_owned(),
             Self::NoRoom => LOSES_STEPS.to_owned(),

@@ -98,7 +98,7 @@ fn mark(message: &Message, former_id: Option<&str>) -> Option<MessageAttributeVa
 
 /// Returns the `OriginalMessageId` of a message that has no identity attribute. That id may lead to
 /// the message's record, or belong to another message, because no hash ties it to the body.
-pub(super) fn doubtful_id(message: &Message) -> Option<&str> {
+pub(super) fn unverified_id(message: &Message) -> Option<&str> {
     if attribute(message, Delivery::IDENTITY_ATTRIBUTE).is_some() {
         return None;
     }

@@ -2,7 +2,7 @@
 //!
 //! It builds an SQS service with the function's options and calls `SqsService::preview`, which
 //! reads the records. It then adds what a preview can't know: the records of its `Idempotency::run`
-//! calls, the notes of earlier redrives, and a [`Doubt`] if the record suggests
+//! calls, the notes of earlier redrives, and a [`Suspicion`] if the record suggests
 //! that the function has other settings.
 
 use std::cell::RefCell;
@@ -21,10 +21,10 @@ use lambda_idempotency_rules::for_shell;
 
 use super::assessment::Assessment;
 use super::conflicts::{Conflicts, Payload};
-use super::doubt::Doubt;
 use super::forecast::{has_unreadable_record, is_about_to_end, is_key_only, overtakes};
 use super::notes::{Note, Notes};
 use super::seen_work::SeenWork;
+use super::suspicion::Suspicion;
 use super::traces::state_under;
 use super::{event, identity};
 use crate::args::{Function, OriginalId, Wrapping};
@@ -39,13 +39,13 @@ pub(super) struct Verdict {
     pub(super) assessment: Assessment,
     /// Why the forecast may be wrong, for example because the record was written with other
     /// settings.
-    pub(super) doubt: Option<Doubt>,
+    pub(super) suspicion: Option<Suspicion>,
     /// Whether the message has a key, but does not fit `--envelope` or `--fingerprint-at`. Its
     /// record was then not read.
     pub(super) has_unread_key: bool,
     pub(super) payload: Option<Payload>,
-    /// The key and payload that the message would have with another `--envelope`, if that option is
-    /// in doubt.
+    /// The key and payload that the message would have with another `--envelope`, if that option may
+    /// be wrong.
     other_payload: Option<Payload>,
     pub(super) note: Option<Note>,
     /// The record of an `Idempotency::run` call with the same key, if that call has done work.
@@ -85,8 +85,8 @@ pub(super) struct Judge {
     /// The record id and fingerprint of each message whose key was in use, at an earlier read, by
     /// what may be a different payload.
     rivaled: RefCell<HashSet<(String, Option<Fingerprint>)>>,
-    /// The first doubt about each message, by its id.
-    doubts: RefCell<HashMap<String, Doubt>>,
+    /// The first suspicion about each message, by its id.
+    suspicions: RefCell<HashMap<String, Suspicion>>,
 }
 
 impl Judge {
@@ -119,7 +119,7 @@ impl Judge {
             original_id: function.original_id,
             trusts_options: function.trust_options,
             rivaled: RefCell::default(),
-            doubts: RefCell::default(),
+            suspicions: RefCell::default(),
         })
     }
 
@@ -141,7 +141,7 @@ impl Judge {
     /// would change an attribute that is part of the key.
     pub(super) fn marked(&self, message: &Message) -> Option<Message> {
         let former_id = if self.original_id == Some(OriginalId::Use) {
-            identity::doubtful_id(message)
+            identity::unverified_id(message)
         } else {
             None
         };
@@ -158,7 +158,9 @@ impl Judge {
     /// Returns whether the key depends on the attribute `OriginalMessageId`, and `--original-id`
     /// does not say whether to trust it.
     fn has_two_keys(&self, message: &Message) -> bool {
-        self.uses_identity && self.original_id.is_none() && identity::doubtful_id(message).is_some()
+        self.uses_identity
+            && self.original_id.is_none()
+            && identity::unverified_id(message).is_some()
     }
 
     /// Returns a verdict for each message, in the same order. Each message is judged with the
@@ -181,41 +183,42 @@ impl Judge {
                 .map(|assessment| self.read_run_record(assessment)),
         )
         .await?;
-        let (runs, doubts): (Vec<_>, Vec<_>) = runs.into_iter().unzip();
+        let (runs, suspicions): (Vec<_>, Vec<_>) = runs.into_iter().unzip();
         self.seen_work.compare(&mut assessments, &runs).await?;
         self.remember_rivals(&mut assessments);
-        for ((message, mut assessment), (run, run_doubt)) in messages
+        for ((message, mut assessment), (run, run_suspicion)) in messages
             .iter()
             .zip(assessments)
-            .zip(runs.into_iter().zip(doubts))
+            .zip(runs.into_iter().zip(suspicions))
         {
             let noted_runs = self.read_noted_runs(&mut assessment).await?;
             let mut other_payload = None;
-            let doubt = match &assessment.uncompared {
-                _ if self.has_two_keys(message) => Some(Doubt::TwoIds),
-                _ if run_doubt.is_some() => run_doubt,
+            let suspicion = match &assessment.uncompared {
+                _ if self.has_two_keys(message) => Some(Suspicion::TwoIds),
+                _ if run_suspicion.is_some() => run_suspicion,
                 Some(stored) => {
-                    let envelope_doubt = self.doubt_envelope(message, arn, &assessment).await?;
-                    Some(envelope_doubt.unwrap_or_else(|| self.uncompared(stored)))
+                    let envelope_suspicion =
+                        self.suspect_envelope(message, arn, &assessment).await?;
+                    Some(envelope_suspicion.unwrap_or_else(|| self.uncompared(stored)))
                 }
                 None if is_key_only(&assessment)
                     && !assessment.repeats_work
                     && !self.fingerprint_at.is_empty() =>
                 {
-                    Some(Doubt::NoFingerprint)
+                    Some(Suspicion::NoFingerprint)
                 }
                 // Only the message's own record confirms the key. A handler may pass any value of
                 // the message to `run`, so the record of such a call proves nothing.
                 None if assessment.record.is_none() && !has_unreadable_record(&assessment) => self
-                    .doubt_key(message, arn, &assessment)
+                    .suspect_key(message, arn, &assessment)
                     .await?
                     .map(|(why, payload)| {
                         other_payload = payload;
                         why
                     }),
-                None => self.doubt_envelope(message, arn, &assessment).await?,
+                None => self.suspect_envelope(message, arn, &assessment).await?,
             };
-            let doubt = self.remember_doubt(message, &assessment, doubt);
+            let suspicion = self.remember_suspicion(message, &assessment, suspicion);
             let payload = match assessment.record_id {
                 Some(_) => Payload::new(&assessment),
                 None => self.whole_payload(message, arn).await?,
@@ -234,7 +237,7 @@ impl Judge {
                 run,
                 noted_runs,
                 assessment,
-                doubt,
+                suspicion,
                 has_unread_key,
             });
         }
@@ -257,23 +260,25 @@ impl Judge {
         self.assess(messages, arn, self.envelope, &[]).await
     }
 
-    /// Returns the doubt that counts for a message. For a message that would run, that is the first
-    /// doubt of any read: the record that caused it may be gone by the second read, but that does
-    /// not resolve the doubt.
-    fn remember_doubt(
+    /// Returns the suspicion that counts for a message. For a message that would run, that is the first
+    /// suspicion of any read: the record that caused it may be gone by the second read, but that does
+    /// not resolve the suspicion.
+    fn remember_suspicion(
         &self,
         message: &Message,
         assessment: &Assessment,
-        doubt: Option<Doubt>,
-    ) -> Option<Doubt> {
-        let mut doubts = self.doubts.borrow_mut();
+        suspicion: Option<Suspicion>,
+    ) -> Option<Suspicion> {
+        let mut suspicions = self.suspicions.borrow_mut();
         let id = message.message_id().unwrap_or_default();
-        if let Some(doubt) = &doubt {
-            doubts.entry(id.to_owned()).or_insert_with(|| doubt.clone());
+        if let Some(suspicion) = &suspicion {
+            suspicions
+                .entry(id.to_owned())
+                .or_insert_with(|| suspicion.clone());
         }
         match assessment.forecast {
-            Forecast::Run => doubts.get(id).cloned(),
-            _ => doubt,
+            Forecast::Run => suspicions.get(id).cloned(),
+            _ => suspicion,
         }
     }
 
@@ -309,12 +314,12 @@ impl Judge {
     /// shows to the assessment. That record remains when the message's claim is released, and later
     /// attempts do not extend its retention.
     ///
-    /// Returns the record if the call has done work, and a doubt if the message must be held
+    /// Returns the record if the call has done work, and a suspicion if the message must be held
     /// because of it.
     async fn read_run_record(
         &self,
         assessment: &mut Assessment,
-    ) -> Result<(Option<Record>, Option<Doubt>), Failure> {
+    ) -> Result<(Option<Record>, Option<Suspicion>), Failure> {
         if matches!(assessment.forecast, Forecast::Duplicate) {
             return Ok((None, None));
         }
@@ -325,7 +330,7 @@ impl Judge {
         let run = match read_any(&self.store, &id).await? {
             RecordView::Nothing => return Ok((None, None)),
             RecordView::Record(run) => run,
-            _ => return Ok((None, Some(Doubt::UnreadableRun))),
+            _ => return Ok((None, Some(Suspicion::UnreadableRun))),
         };
         let has_work = has_work(&run);
         assessment.has_record = true;
@@ -333,7 +338,10 @@ impl Judge {
         let is_held = matches!(assessment.forecast, Forecast::Run)
             && !self.uses_identity
             && State::from_record(&run, Moment::at(SystemTime::now())) == State::InProgress;
-        Ok((has_work.then_some(run), is_held.then_some(Doubt::HeldRun)))
+        Ok((
+            has_work.then_some(run),
+            is_held.then_some(Suspicion::HeldRun),
+        ))
     }
 
     /// Reads the records of the `run`s with other keys that the message's record notes. If one of them
@@ -389,12 +397,12 @@ impl Judge {
     /// Checks whether a message without a record would have a different key, or a record, with
     /// another `--envelope`. For example, the pointer `/id` fits both an EventBridge event and its
     /// `detail`.
-    async fn doubt_key(
+    async fn suspect_key(
         &self,
         message: &Message,
         arn: &str,
         own: &Assessment,
-    ) -> Result<Option<(Doubt, Option<Payload>)>, Failure> {
+    ) -> Result<Option<(Suspicion, Option<Payload>)>, Failure> {
         let body = message.body().unwrap_or_default();
         let may_be_wrapped = body.contains("detail-type") || body.contains("TopicArn");
         if (self.trusts_options && !self.assumes_envelope)
@@ -422,9 +430,9 @@ impl Judge {
             has_record = has_record || state_under(&self.client, &self.table, &id).await?.is_some();
         }
         let advice = if self.assumes_envelope {
-            others.iter().any(differs).then_some(Doubt::TwoKeys)
+            others.iter().any(differs).then_some(Suspicion::TwoKeys)
         } else {
-            has_record.then_some(Doubt::OtherEnvelope)
+            has_record.then_some(Suspicion::OtherEnvelope)
         };
         Ok(advice.map(|why| (why, others.first().and_then(Payload::new))))
     }
@@ -432,12 +440,12 @@ impl Judge {
     /// Checks whether a payload that seems to differ from its record would match with another
     /// `--envelope`. Neither the default fingerprint nor the one that is stored with steps names its
     /// envelope, so each is tried.
-    async fn doubt_envelope(
+    async fn suspect_envelope(
         &self,
         message: &Message,
         arn: &str,
         own: &Assessment,
-    ) -> Result<Option<Doubt>, Failure> {
+    ) -> Result<Option<Suspicion>, Failure> {
         let is_mismatch =
             matches!(&own.forecast, Forecast::Fail(error) if error.is_payload_mismatch());
         let stored = own
@@ -480,22 +488,22 @@ impl Judge {
             {
                 let name = option.get_name();
                 return Ok(Some(if is_default {
-                    Doubt::Uncompared(Some(format!("--envelope {name}")))
+                    Suspicion::Uncompared(Some(format!("--envelope {name}")))
                 } else {
-                    Doubt::EnvelopeOfSteps(name.to_owned())
+                    Suspicion::EnvelopeOfSteps(name.to_owned())
                 }));
             }
         }
         Ok(None)
     }
 
-    /// Returns the doubt for a fingerprint that was made with other settings. It names the options
+    /// Returns the suspicion for a fingerprint that was made with other settings. It names the options
     /// that match those settings.
-    pub(super) fn uncompared(&self, stored: &Fingerprint) -> Doubt {
+    pub(super) fn uncompared(&self, stored: &Fingerprint) -> Suspicion {
         match (is_default(stored), self.fingerprint_at.is_empty()) {
-            (true, true) => Doubt::OneDetailType,
-            (true, false) => Doubt::Uncompared(Some("no --fingerprint-at".to_owned())),
-            (false, _) => Doubt::Uncompared(options(stored)),
+            (true, true) => Suspicion::OneDetailType,
+            (true, false) => Suspicion::Uncompared(Some("no --fingerprint-at".to_owned())),
+            (false, _) => Suspicion::Uncompared(options(stored)),
         }
     }
 

@@ -16,7 +16,6 @@ mod backup;
 mod conflicts;
 mod counts;
 mod decision;
-mod doubt;
 mod entries;
 mod event;
 mod evidence;
@@ -36,6 +35,7 @@ mod requests;
 mod risks;
 mod seen_work;
 mod sources;
+mod suspicion;
 mod traces;
 mod unsettled;
 

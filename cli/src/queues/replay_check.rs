@@ -17,7 +17,6 @@ use super::address::is_fifo;
 use super::assessment::Assessment;
 use super::conflicts::{self, Conflicts, Payload};
 use super::decision::{Action, Facts, Overrides, blocks_group, decide};
-use super::doubt::Doubt;
 use super::entries::ordered_group;
 use super::evidence::Evidence;
 use super::forecast::{
@@ -29,6 +28,7 @@ use super::notes;
 use super::queue::Queue;
 use super::risks::Risks;
 use super::sources::{MAY_BE_CHAINED, Origin, Source, UNKNOWN_SOURCE};
+use super::suspicion::Suspicion;
 use super::unsettled::{self, Unsettled};
 use crate::args::ReplayCheck;
 use crate::clients::Clients;
@@ -73,7 +73,7 @@ struct Line {
     moved_rival: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
-    /// The reason as it is printed. For a [`Doubt`], it has the short summary instead of the fixed
+    /// The reason as it is printed. For a [`Suspicion`], it has the short summary instead of the fixed
     /// text of the JSON output.
     #[serde(skip)]
     remark: Option<String>,
@@ -86,7 +86,7 @@ struct Line {
 }
 
 impl Line {
-    fn doubt_source(&mut self) {
+    fn mark_unknown_source(&mut self) {
         self.forecast = UNCHECKED;
         self.record_id = None;
         self.reason = None;
@@ -108,7 +108,7 @@ impl Line {
     }
 
     /// Marks the message as unchecked because the options look wrong, which also stops a redrive.
-    fn doubt_options(&mut self, why: &str) {
+    fn mark_wrong_options(&mut self, why: &str) {
         self.forecast = UNCHECKED;
         self.add_reason(why);
         self.hold(Topic::Options, "a redrive would stop with an error");
@@ -144,9 +144,9 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
     if lines.is_empty() {
         return Err(queue.nothing_received());
     }
-    if let Some(why) = source.doubt() {
+    if let Some(why) = source.why_ambiguous() {
         for line in lines.iter_mut().filter(|line| line.forecast != OTHER_QUEUE) {
-            line.doubt_options(&why);
+            line.mark_wrong_options(&why);
         }
     }
     let needs_evidence = |line: &Line| {
@@ -162,7 +162,7 @@ pub(crate) async fn replay_check(arguments: ReplayCheck) -> Result<Exit, Failure
         })?
     {
         for line in lines.iter_mut().filter(|line| needs_evidence(line)) {
-            line.doubt_options(&why);
+            line.mark_wrong_options(&why);
         }
     }
     if arguments.json {
@@ -203,7 +203,7 @@ async fn read(
                 lines
                     .iter_mut()
                     .filter(|line| line.is_presumed)
-                    .for_each(Line::doubt_source);
+                    .for_each(Line::mark_unknown_source);
             }
             name_conflicts(&mut lines, &conflicts);
             add_actions(&mut lines, &conflicts);
@@ -246,20 +246,20 @@ async fn read(
             let steps_without_result = Unsettled::from_verdict(&verdict);
             let Verdict {
                 assessment,
-                doubt,
+                suspicion,
                 moved_rival,
                 run,
                 payload,
                 ..
             } = verdict;
-            let (forecast, reason) = match &doubt {
-                Some(doubt) => (UNCHECKED, Some(doubt.in_json())),
+            let (forecast, reason) = match &suspicion {
+                Some(suspicion) => (UNCHECKED, Some(suspicion.in_json())),
                 None => (
                     verdict_label(&assessment),
                     reason(&assessment, judge.loses_key(&message)),
                 ),
             };
-            let summary = |doubt: Doubt| doubt.topic().after(&doubt.summary());
+            let summary = |suspicion: Suspicion| suspicion.topic().after(&suspicion.summary());
             let mut line = Line {
                 // `add_actions` decides once all messages are read.
                 action: HOLD,
@@ -267,7 +267,7 @@ async fn read(
                 steps_without_result,
                 facts: Some(facts),
                 group: ordered_group(&message, is_fifo_queue),
-                remark: doubt.map(summary).or_else(|| reason.clone()),
+                remark: suspicion.map(summary).or_else(|| reason.clone()),
                 is_completed: assessment
                     .record
                     .as_ref()
@@ -285,7 +285,7 @@ async fn read(
                 payload,
             };
             if !is_own {
-                line.doubt_source();
+                line.mark_unknown_source();
             } else if forecast != UNCHECKED && is_key_only(&assessment) {
                 line.add_reason(&Topic::KeyOnly.after(KEY_ONLY));
             }

@@ -139,7 +139,7 @@ impl Source {
         let is_second_hand = has_sources.unwrap_or_else(|why| {
             tell(&format!("warning: {why}; {MAY_BE_CHAINED}"));
             // The source may be a dead-letter queue. Moving messages back to it is right in either
-            // case, so only a move to a different queue is in doubt.
+            // case, so only a move to a different queue may be wrong.
             queue
                 .zip(target)
                 .is_some_and(|(own, target)| !is_same(own, target))
@@ -168,7 +168,7 @@ impl Source {
 
     /// Returns an error text if the function's queue was guessed, and a message from another queue
     /// has appeared since. The options could then describe the function of either queue.
-    pub(super) fn doubt(&self) -> Option<String> {
+    pub(super) fn why_ambiguous(&self) -> Option<String> {
         if !self.is_guessed || !self.has_met_another.get() {
             return None;
         }

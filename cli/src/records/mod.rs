@@ -154,7 +154,7 @@ fn may_be_parked(id: &RecordId, record: &Record, records: &Records, now: Moment)
 
 /// Returns a hint if the argument looks like the wrong kind of name, such as a key where a record
 /// id is expected. A missing record then says nothing about the message that the user means.
-fn doubt(key: &str, records: &Records) -> Option<&'static str> {
+fn name_hint(key: &str, records: &Records) -> Option<&'static str> {
     let typed = RecordId::parse(key);
     let consumer = records.consumer.as_deref();
     let is_whole_id = typed

@@ -12,7 +12,7 @@ use super::lookup::{Lookup, ReadRecord as _};
 use super::scan::Scan;
 use super::step::Step;
 use super::{
-    EndNote, State, UNLISTED, calls, doubt, is_unreadable, may_be_parked, noted_runs,
+    EndNote, State, UNLISTED, calls, is_unreadable, may_be_parked, name_hint, noted_runs,
     read_all_runs, record_ids, short, until,
 };
 use crate::args::{Records, Show};
@@ -73,15 +73,12 @@ pub(crate) async fn show(arguments: Show) -> Result<Exit, Failure> {
             ));
         }
         let key = arguments.keys.get(position);
-        let doubt = key.and_then(|key| doubt(key, &arguments.records));
+        let hint = key.and_then(|key| name_hint(key, &arguments.records));
         let runs = read_all_runs(&lookup, id, record.as_ref()).await;
         let runs = runs
             .map_err(|why| failures.push(why.sentence))
             .unwrap_or_default();
-        let mut found = vec![(
-            id.clone(),
-            record.map_or(Found::Nothing(doubt), Found::from),
-        )];
+        let mut found = vec![(id.clone(), record.map_or(Found::Nothing(hint), Found::from))];
         found.extend(runs.into_iter().map(|(id, record)| (id, record.into())));
         if let Err(Failure { sentence: why, .. }) = add_notes(&lookup, id, &mut found).await {
             tell(&format!("not checked: work whose record is gone: {why}"));
@@ -237,9 +234,9 @@ fn text(id: &RecordId, found: &Found, now: Moment, records: &Records) -> String 
             let _ = writeln!(text, "{id}: {}", note.text());
             return text.0;
         }
-        Found::Nothing(doubt) => {
+        Found::Nothing(hint) => {
             let table = &records.table;
-            let meaning = doubt.unwrap_or(absence(records));
+            let meaning = hint.unwrap_or(absence(records));
             let line = format!("{id}: no record in {table}; {meaning}");
             let _ = writeln!(text, "{}", Topic::NoRecord.after(&line));
             return text.0;

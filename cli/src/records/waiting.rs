@@ -3,7 +3,7 @@
 use aws_sdk_dynamodb::Client;
 use lambda_idempotency::internal::{Moment, Record};
 
-use super::{EndNote, State, TOO_LATE, doubt, has_work};
+use super::{EndNote, State, TOO_LATE, has_work, name_hint};
 use crate::args::Records;
 use crate::explain::Topic;
 use crate::failure::Failure;
@@ -12,7 +12,7 @@ use crate::record_id::RecordId;
 
 /// Says that the key, as the user has typed it, has no record, and what to check.
 pub(super) fn no_record(key: &str, records: &Records) -> String {
-    let advice = doubt(key, records).unwrap_or("check the key, --consumer and --table");
+    let advice = name_hint(key, records).unwrap_or("check the key, --consumer and --table");
     Topic::NoRecord.after(&format!("there is no such record; {advice}"))
 }
 

@@ -509,7 +509,7 @@ fn a_deleted_run_is_remembered_next_to_living_steps() {
 }
 
 #[test]
-fn an_original_stays_next_to_a_correction_whose_envelope_is_in_doubt() {
+fn an_original_stays_next_to_a_correction_whose_envelope_is_suspect() {
     let event = format!(r#"{{"id":"e-1","detail-type":"paid","source":"shop","detail":{OTHER}}}"#);
     run("redrive dead --to q", &[FIRST, &event])
         .0
@@ -677,7 +677,7 @@ fn a_message_stays_for_a_run_that_is_held_or_unreadable() {
 }
 
 #[test]
-fn a_doubt_of_the_first_reading_counts_after_its_record_is_gone() {
+fn a_suspicion_of_the_first_reading_counts_after_its_record_is_gone() {
     for id in ["%run#p", "p"] {
         let mut queues = letters(&[FIRST]);
         queues.record(id, "INPROGRESS");

@@ -209,7 +209,7 @@ fn a_forgotten_part_of_the_key_is_not_taken_for_a_conflict() {
 }
 
 #[test]
-fn an_empty_table_is_doubted() {
+fn an_empty_table_is_suspect() {
     for (command, code, part, moved) in [
         ("replay-check dead", 3, "records has no records", ""),
         ("redrive dead --to q", 2, "records has no records", ""),

@@ -357,15 +357,15 @@ fn the_remaining_source_is_not_taken_for_a_former_one() {
         sources: vec!["refunds"],
         ..shared("r c")
     };
-    let doubt = ["other queues than refunds", "--from"];
+    let warning = ["other queues than refunds", "--from"];
     once_shared().expect(
         "redrive dead --to charges",
         2,
         &["messages of refunds", "--from"],
         "",
     );
-    once_shared().expect("redrive dead", 2, &doubt, "");
-    once_shared().expect("replay-check dead", 3, &doubt, "");
+    once_shared().expect("redrive dead", 2, &warning, "");
+    once_shared().expect("replay-check dead", 3, &warning, "");
     once_shared().expect("redrive dead --from charges", 0, &[], "c");
     once_shared().expect("redrive dead --to refunds", 0, &[], "r");
 }

@@ -172,8 +172,8 @@ pub struct Redrive {
     pub receives: Read<u64>,
     /// The dead-letter queue.
     pub dead_letters: Read<Box<Queue>>,
-    /// The reason to doubt that the dead-letter queue exists.
-    pub doubt: Option<Unread>,
+    /// Why the dead-letter queue may not exist.
+    pub uncertainty: Option<Unread>,
     /// Whether an alarm watches the dead-letter queue. `None` if alarms were not read.
     pub has_alarm: Option<Read<bool>>,
 }

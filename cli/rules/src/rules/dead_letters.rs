@@ -72,7 +72,7 @@ fn reachable(feed: &Feed<'_>, redrive: &Redrive) -> Verdict {
     let kept = feed.queue.retention.clone()?;
     let time = receives * hidden;
     if time < kept {
-        return redrive.doubt.clone().map_or(Ok(Ruling::Pass), Err);
+        return redrive.uncertainty.clone().map_or(Ok(Ruling::Pass), Err);
     }
     let description = format!(
         "{receives} receives with a visibility timeout of {hidden} s take {time} s, and the queue keeps messages \

@@ -71,7 +71,7 @@ pub(super) fn missing_permissions(function: &Function, deployment: &Deployment) 
     let place = policy_place(deployment, &function.name, "function's policies");
     let lacks = permissions.missing.iter().flatten();
     let problems = lacking("the function's role", place, lacks);
-    let doubts = permissions
+    let unread = permissions
         .missing
         .iter()
         .filter_map(|lack| lack.clone().err());
@@ -79,7 +79,7 @@ pub(super) fn missing_permissions(function: &Function, deployment: &Deployment) 
         problems
             .into_iter()
             .map(Verdict::from)
-            .chain(doubts.map(Err)),
+            .chain(unread.map(Err)),
     )
 }
 

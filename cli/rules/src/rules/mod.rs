@@ -277,7 +277,7 @@ fn record(
         Ok(Ruling::Inapplicable) => return,
         Ok(Ruling::Pass) => Vec::new(),
         Ok(Ruling::Problems(problems)) => problems,
-        Err(why) => return tally.results_for(rule.code, subject).doubt(&why),
+        Err(why) => return tally.results_for(rule.code, subject).mark_unchecked(&why),
     };
     let results = tally.results_for(rule.code, subject);
     for problem in problems {

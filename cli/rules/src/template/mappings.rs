@@ -454,7 +454,7 @@ fn redrive(scene: &Scene<'_>, resource: Resource<'_>) -> Read<Option<Redrive>> {
             .number(&policy, &["maxReceiveCount"])
             .map(|receives| receives.unwrap_or(Redrive::DEFAULT_RECEIVES)),
         dead_letters: target.map(|target| Box::new(queue(scene, target))),
-        doubt: foreign_reader(scene, &arn)
+        uncertainty: foreign_reader(scene, &arn)
             .map_or_else(Some, |name| Some(Redrive::emptied_by(&name?))),
         has_alarm: Some(monitoring::has_alarm(scene, &arn)),
     }))

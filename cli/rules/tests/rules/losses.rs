@@ -156,11 +156,11 @@ fn the_readers_of_one_queue_have_the_same_table_of_records() {
     ]);
 
     let both = Stack::good().with(other).with(shared_role);
-    let is_doubted = |report: Report| report.unchecked.iter().any(|one| one.code == "LI035");
+    let is_unchecked = |report: Report| report.unchecked.iter().any(|one| one.code == "LI035");
     let rust = both.with("node/Runtime: provided.al2023");
-    assert!(!is_doubted(rust.report()));
+    assert!(!is_unchecked(rust.report()));
     let stages = "parameters/R: { Type: String, AllowedValues: [provided.al2023, python3.13] }";
-    assert!(is_doubted(
+    assert!(is_unchecked(
         both.with(stages).with("node/Runtime: !Ref R").report()
     ));
     let settings = Settings {
@@ -168,7 +168,7 @@ fn the_readers_of_one_queue_have_the_same_table_of_records() {
         ..Settings::default()
     };
     let unnamed = Template::parse(&rust.with("node/Environment").text("top")).unwrap();
-    assert!(is_doubted(unnamed.check(&settings).unwrap()));
+    assert!(is_unchecked(unnamed.check(&settings).unwrap()));
 }
 
 #[test]

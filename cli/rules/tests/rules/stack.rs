@@ -140,14 +140,17 @@ impl Stack {
         let mut wrong = String::new();
         for (changes, expected) in cases {
             let report = self.with(changes).report();
-            let doubts: BTreeSet<_> = report
+            let unchecked: BTreeSet<_> = report
                 .unchecked
                 .iter()
                 .map(|one| format!("{}?", one.code))
                 .collect();
-            let found = [codes(&report), doubts.iter().map(String::as_str).collect()]
-                .concat()
-                .join(" ");
+            let found = [
+                codes(&report),
+                unchecked.iter().map(String::as_str).collect(),
+            ]
+            .concat()
+            .join(" ");
             if found != *expected || report.passed.is_empty() {
                 wrong += &format!(
                     "{changes}: {found:?} in place of {expected:?}\n{:?} {:?}\n",

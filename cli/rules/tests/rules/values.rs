@@ -218,7 +218,7 @@ fn a_condition_around_all_properties_hides_none() {
 #[test]
 fn an_assumed_retention_is_named() {
     let text = Stack::good().with("variables/TTL: 3600").text("top");
-    for (variable, said, doubts) in [
+    for (variable, said, unchecked) in [
         ("RETENTION_DAYS", "60 days", 0),
         ("TLL", "60 days", 1),
         ("TTL", "3600 days", 1),
@@ -229,7 +229,7 @@ fn an_assumed_retention_is_named() {
         };
         let report = Template::parse(&text).unwrap().check(&settings).unwrap();
         assert!(report.notes[0].contains(said), "{report:?}");
-        assert_eq!(report.unchecked.len(), doubts);
+        assert_eq!(report.unchecked.len(), unchecked);
     }
 }
 

@@ -177,7 +177,7 @@ impl<'a> Mover<'a> {
         arn: &str,
     ) -> Result<Vec<Verdict>, Failure> {
         self.source.note(messages);
-        if let Some(why) = self.source.doubt() {
+        if let Some(why) = self.source.why_ambiguous() {
             return Err(Failure::new(why));
         }
         let mut messages = messages.to_vec();

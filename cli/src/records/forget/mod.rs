@@ -16,7 +16,7 @@ use lambda_idempotency::internal::{Moment, Record};
 
 use self::plan::{Found, Plan};
 use super::delete::delete;
-use super::{EXPIRATION, EndNote, TOKEN, doubt, is_foreign, read, read_runs, record_ids};
+use super::{EXPIRATION, EndNote, TOKEN, is_foreign, name_hint, read, read_runs, record_ids};
 use crate::args::{Forget, Records};
 use crate::clients::{Clients, store};
 use crate::explain::Topic;
@@ -121,8 +121,8 @@ async fn show_absence(
         }
     }
     if lines.is_empty() {
-        let doubt = doubt(key, records).map_or_default(|why| format!("; {why}"));
-        lines.push(Topic::NoRecord.after(&format!("{id}: no record{doubt}")));
+        let hint = name_hint(key, records).map_or_default(|why| format!("; {why}"));
+        lines.push(Topic::NoRecord.after(&format!("{id}: no record{hint}")));
     }
     lines.iter().try_for_each(|line| print_line(line))
 }

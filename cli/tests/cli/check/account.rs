@@ -520,39 +520,39 @@ fn doctor_next_to(other: Value) -> Told {
 
 #[test]
 fn a_shared_role_does_not_vouch_for_a_reader_in_another_language() {
-    let is_doubted = |name| {
+    let is_unchecked = |name| {
         doctor_next_to(reader(name))
             .output
             .contains("without the crate")
     };
-    assert_eq!(["rust", "python"].map(is_doubted), [false, true]);
+    assert_eq!(["rust", "python"].map(is_unchecked), [false, true]);
 }
 
 #[test]
 fn a_reader_of_dead_letters_has_to_take_all_and_list_its_failures() {
-    let is_doubted = |one| {
+    let is_unchecked = |one| {
         doctor_next_to(one)
             .output
             .contains("reads the dead-letter queue")
     };
     let mut retry = reader("retry");
     retry["EventSourceArn"] = json!("arn:aws:sqs:us-east-1:0:dead");
-    assert!(!is_doubted(retry.clone()));
+    assert!(!is_unchecked(retry.clone()));
     let mut choosy = retry.clone();
     choosy["FilterCriteria"] = json!({"Filters": [{"Pattern": "{}"}]});
-    assert!(is_doubted(choosy));
+    assert!(is_unchecked(choosy));
     retry["FunctionResponseTypes"] = json!([]);
-    assert!(is_doubted(retry));
+    assert!(is_unchecked(retry));
 }
 
 #[test]
 fn the_table_option_does_not_vouch_for_another_reader_with_the_same_role() {
-    let is_doubted = |name| {
+    let is_unchecked = |name| {
         let both = json!({"EventSourceMappings": [reader("pay"), reader(name)]});
         let told = doctor_with("event-source-mappings", (200, both.to_string()));
         told.output.contains("names no table")
     };
-    assert_eq!(["pay:live", "legacy"].map(is_doubted), [false, true]);
+    assert_eq!(["pay:live", "legacy"].map(is_unchecked), [false, true]);
 }
 
 #[test]

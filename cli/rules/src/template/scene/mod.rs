@@ -43,7 +43,7 @@ pub(super) struct Scene<'a> {
     decided: RefCell<BTreeMap<String, Read<bool>>>,
     /// Why the result is uncertain, if a resource was assumed to exist because its condition can't
     /// be read.
-    doubt: RefCell<Option<Unread>>,
+    uncertainty: RefCell<Option<Unread>>,
     /// The arguments of each `Fn::FindInMap` whose unknown key is assumed to match no row in this
     /// scene.
     failed_lookups: RefCell<Vec<Value>>,
@@ -73,7 +73,7 @@ pub(super) fn explore<'a, T>(
     mut keep: impl FnMut(&Scene<'a>, T),
 ) -> Read<()> {
     let mut scripts = VecDeque::from([Vec::new()]);
-    let mut doubt = None;
+    let mut uncertainty = None;
     let mut is_possible = false;
     let mut rejected = BTreeMap::<Vec<usize>, BTreeSet<usize>>::new();
     for _ in 0..MAX_SCENES {
@@ -90,7 +90,7 @@ pub(super) fn explore<'a, T>(
         let rejection = scene.rejection();
         if rejection.is_none() && !scene.lacks_a_row() {
             is_possible = true;
-            doubt = doubt.or(scene.doubt.take());
+            uncertainty = uncertainty.or(scene.uncertainty.take());
             keep(&scene, result);
             // Other ways to satisfy the template's rules would repeat this result.
             scene.choices.borrow_mut().truncate(met);
@@ -127,7 +127,7 @@ pub(super) fn explore<'a, T>(
             "the template's Rules or Mappings refuse the values of its parameters".to_owned(),
         ));
     }
-    doubt.map_or(Ok(()), Err)
+    uncertainty.map_or(Ok(()), Err)
 }
 
 fn refers_to(value: &Value, name: &str) -> bool {
@@ -148,7 +148,7 @@ impl<'a> Scene<'a> {
             unknowns: RefCell::default(),
             open: RefCell::default(),
             decided: RefCell::default(),
-            doubt: RefCell::default(),
+            uncertainty: RefCell::default(),
             failed_lookups: RefCell::default(),
             is_read: Cell::default(),
             effort: Effort::default(),
@@ -351,8 +351,8 @@ impl<'a> Scene<'a> {
             .condition
             .map_or(Ok(true), |name| self.condition(name));
         holds.unwrap_or_else(|why| {
-            let doubt = format!("{why}; {} was checked as if it existed", resource.id);
-            self.doubt.replace(Some(Unread(doubt)));
+            let uncertainty = format!("{why}; {} was checked as if it existed", resource.id);
+            self.uncertainty.replace(Some(Unread(uncertainty)));
             true
         })
     }

@@ -6,7 +6,7 @@ const ONE_DETAIL_TYPE: &str = "only one of the two bodies with its key has a `de
 
 /// The reason why a message is `unchecked`.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Doubt {
+pub(super) enum Suspicion {
     /// The record of a call to `run` with the message's key can't be read.
     UnreadableRun,
     /// A call to `run` with the message's key is in progress.
@@ -29,7 +29,7 @@ pub(super) enum Doubt {
     EnvelopeOfSteps(String),
 }
 
-impl Doubt {
+impl Suspicion {
     /// Returns the section of the manual that has the advice.
     pub(super) fn topic(&self) -> Topic {
         match self {
