@@ -132,15 +132,15 @@ pub(super) struct CallSite {
 /// How the source delivers next after a fault.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum FollowUp {
-    Retry,
+    Redelivery,
     /// The source delivers again after a real second, so that the machine's clock shows another
     /// time.
-    RetryLater,
+    RedeliveryLater,
     /// The source delivers again while the lease still holds. A stream retries with the growing
     /// pauses of `Stream::drain`.
-    RetryAtOnce,
+    RedeliveryAtOnce,
     /// The source delivers again as soon as the function's timeout has passed.
-    RetrySoon,
+    RedeliverySoon,
     /// The source delivers the same messages again after the lease has ended. Only then does the
     /// stalled function continue.
     TakeOver,
@@ -166,7 +166,7 @@ impl FollowUp {
                 | Injection::OwnError(follow_up)
                 | Injection::NoResponse(follow_up),
             ) => *follow_up,
-            _ => Self::Retry,
+            _ => Self::Redelivery,
         }
     }
 
@@ -365,7 +365,10 @@ impl Case {
 
     pub(super) fn retries_early(&self) -> bool {
         let follow_up = FollowUp::after(self.injections.last().map(|(_, injection)| injection));
-        matches!(follow_up, FollowUp::RetryAtOnce | FollowUp::RetrySoon)
+        matches!(
+            follow_up,
+            FollowUp::RedeliveryAtOnce | FollowUp::RedeliverySoon
+        )
     }
 
     pub(super) fn is_plain(&self) -> bool {

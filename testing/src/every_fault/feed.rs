@@ -399,12 +399,12 @@ impl Feed<'_> {
                 }
                 queue.finish(sandbox, batch, &Answer::Response(ids.concat()));
                 match follow_up {
-                    FollowUp::Retry | FollowUp::RetryLater => {}
+                    FollowUp::Redelivery | FollowUp::RedeliveryLater => {}
                     FollowUp::TakeOver | FollowUp::NextGoesFirst => {
                         sandbox.advance(sandbox.visibility_timeout())
                     }
-                    FollowUp::RetryAtOnce => queue.show(),
-                    FollowUp::RetrySoon => {
+                    FollowUp::RedeliveryAtOnce => queue.show(),
+                    FollowUp::RedeliverySoon => {
                         outlast_an_invocation(sandbox);
                         queue.show();
                     }
@@ -427,7 +427,7 @@ impl Feed<'_> {
                 ..
             } => {
                 *may_be_held |= injection.is_some();
-                if follow_up == FollowUp::RetryAtOnce {
+                if follow_up == FollowUp::RedeliveryAtOnce {
                     *pauses = Some(Pauses::new());
                 }
                 for (batch, answer) in batches.iter().zip(answers) {

@@ -160,10 +160,10 @@ impl fmt::Display for FaultSentence<'_> {
 impl fmt::Display for FollowUp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Retry => "",
-            Self::RetryLater => ", and a real second passes",
-            Self::RetryAtOnce => ", and the retry comes at once",
-            Self::RetrySoon => ", and the retry comes after one timeout",
+            Self::Redelivery => "",
+            Self::RedeliveryLater => ", and a real second passes",
+            Self::RedeliveryAtOnce => ", and the retry comes at once",
+            Self::RedeliverySoon => ", and the retry comes after one timeout",
             Self::TakeOver => ", and another one takes over",
             Self::NextGoesFirst => ", and continues after the next delivery",
             Self::Copy => ", and the producer sends the message again before the retry",

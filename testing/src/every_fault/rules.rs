@@ -8,7 +8,8 @@
 use std::time::Duration;
 
 use super::cases::FollowUp::{
-    self, CopyAtOnce, NextGoesFirst, Redrive, Retry, RetryAtOnce, RetryLater, RetrySoon, TakeOver,
+    self, CopyAtOnce, NextGoesFirst, Redelivery, RedeliveryAtOnce, RedeliveryLater, RedeliverySoon,
+    Redrive, TakeOver,
 };
 use super::cases::{
     CallSite, Case, Injection, LATE, ObservedRequest, Order, Sender, Sequence, Spread, Trace,
@@ -80,8 +81,8 @@ impl Rules<'_> {
         let own = trace.select(|request| request.sent.is_own());
         let writes = trace.select(ObservedRequest::records_work);
         match group {
-            Group::Crashes => plan.at(&all, [CrashBefore], None, Retry),
-            Group::CrashesBeforeWrites => plan.at(&writes, [CrashBefore], None, Retry),
+            Group::Crashes => plan.at(&all, [CrashBefore], None, Redelivery),
+            Group::CrashesBeforeWrites => plan.at(&writes, [CrashBefore], None, Redelivery),
             Group::NewCalls => plan.at_new_calls(&trace.sites, &mut self.known_points),
             Group::Orders => {
                 let mode = plan.base.mode;
@@ -97,16 +98,16 @@ impl Rules<'_> {
                 let claims = trace.select(|request| {
                     request.is(Request::Claim) && (!is_sqs || request.belongs_to_run)
                 });
-                plan.at(&claims, [CrashAfter], None, RetryAtOnce);
+                plan.at(&claims, [CrashAfter], None, RedeliveryAtOnce);
             }
-            Group::Denials => plan.at(&all, [denied()], None, Retry),
-            Group::LastingDenials => plan.at(&own, [denied()], Some(Operation), Retry),
+            Group::Denials => plan.at(&all, [denied()], None, Redelivery),
+            Group::LastingDenials => plan.at(&own, [denied()], Some(Operation), Redelivery),
             Group::RealSecond => {
-                plan.at(&writes, [CrashBefore], None, RetryLater);
+                plan.at(&writes, [CrashBefore], None, RedeliveryLater);
                 // Only a function for a source other than SQS can call another service after its
                 // last request. So it also crashes before its response.
                 if plan.base.is_plain() && !is_sqs {
-                    plan.in_deliveries(&trace.completions, &Injection::NoResponse(RetryLater));
+                    plan.in_deliveries(&trace.completions, &Injection::NoResponse(RedeliveryLater));
                 }
             }
             Group::RequestFaults => {
@@ -114,23 +115,23 @@ impl Rules<'_> {
                     trace.select(|request| request.sent.may_retry || request.sent.is_own());
                 let run_commits =
                     trace.select(|request| request.is(Request::Commit) && request.belongs_to_run);
-                plan.at(&all, [PartlyProcessed, Unprocessed, CrashAfter], None, Retry);
-                plan.at(&all, [LostReply, Late, Reset, LateAnswer(LATE)], None, Retry);
-                plan.at(&all, [Throttled, Conflict, ServerError], None, Retry);
+                plan.at(&all, [PartlyProcessed, Unprocessed, CrashAfter], None, Redelivery);
+                plan.at(&all, [LostReply, Late, Reset, LateAnswer(LATE)], None, Redelivery);
+                plan.at(&all, [Throttled, Conflict, ServerError], None, Redelivery);
                 plan.at(&all, [Stall], None, TakeOver);
-                plan.at(&all, [unknown()], Some(Operation), Retry);
-                plan.at(&retried, [Reset, LostReply, ServerError, Late], Some(Operation), Retry);
-                plan.at(&own, [Throttled, Unprocessed], Some(Operation), Retry);
-                plan.at(&own, [Conflict, OverCapacity], Some(Operation), Retry);
-                plan.at(&own, [CrashWhileOvertaken, Reordered], None, Retry);
+                plan.at(&all, [unknown()], Some(Operation), Redelivery);
+                plan.at(&retried, [Reset, LostReply, ServerError, Late], Some(Operation), Redelivery);
+                plan.at(&own, [Throttled, Unprocessed], Some(Operation), Redelivery);
+                plan.at(&own, [Conflict, OverCapacity], Some(Operation), Redelivery);
+                plan.at(&own, [CrashWhileOvertaken, Reordered], None, Redelivery);
                 for request in own {
                     let sent = &request.sent;
-                    plan.at(&[request], (0..sent.entries()).map(UnprocessedEntry), None, Retry);
-                    plan.at(&[request], Fault::cancellations(sent), None, Retry);
-                    plan.at(&[request], Fault::cancellations(sent), Some(Operation), Retry);
+                    plan.at(&[request], (0..sent.entries()).map(UnprocessedEntry), None, Redelivery);
+                    plan.at(&[request], Fault::cancellations(sent), None, Redelivery);
+                    plan.at(&[request], Fault::cancellations(sent), Some(Operation), Redelivery);
                 }
-                plan.at(&run_commits, [Reset], Some(Operation), Retry);
-                plan.at(&run_commits, [Reset], Some(Operation), RetryAtOnce);
+                plan.at(&run_commits, [Reset], Some(Operation), Redelivery);
+                plan.at(&run_commits, [Reset], Some(Operation), RedeliveryAtOnce);
             }
             Group::DeliveryFaults => for delivery in 0..trace.deliveries {
                 let waits = !matches!(input.sender(), Sender::Asynchronous);
@@ -141,7 +142,7 @@ impl Rules<'_> {
                 let impatient =
                     |in_one_process, is_denied| Injection::Impatient { in_one_process, is_denied };
                 for injection in applicable([
-                    (Injection::NoResponse(Retry), true),
+                    (Injection::NoResponse(Redelivery), true),
                     (Injection::TwoAtOnce, true),
                     (impatient(false, false), waits),
                     (impatient(true, false), has_server),
@@ -155,10 +156,10 @@ impl Rules<'_> {
                 let is_work =
                     |request: &ObservedRequest| request.records_work() || request.sent.is_own();
                 let work = trace.select(is_work);
-                plan.at(&own, [unknown()], Some(Operation), RetryAtOnce);
+                plan.at(&own, [unknown()], Some(Operation), RedeliveryAtOnce);
                 for follow_up in applicable([
-                    (RetrySoon, is_sqs),
-                    (RetryAtOnce, !is_sqs),
+                    (RedeliverySoon, is_sqs),
+                    (RedeliveryAtOnce, !is_sqs),
                     (CopyAtOnce, has_copies),
                     (Redrive, input.has_movable()),
                 ]) {
@@ -167,8 +168,8 @@ impl Rules<'_> {
                 }
                 for follow_up in applicable([
                     // A stream's usual retry already comes after one timeout.
-                    (RetrySoon, !is_stream),
-                    (RetryAtOnce, !is_sqs),
+                    (RedeliverySoon, !is_stream),
+                    (RedeliveryAtOnce, !is_sqs),
                     (FollowUp::Copy, has_copies && trace.has_claim),
                     (CopyAtOnce, has_copies && !trace.has_claim),
                     (Redrive, input.has_movable()),
@@ -189,9 +190,9 @@ impl Rules<'_> {
                 let awaited = trace.select(|request| {
                     request.sent.is_own() || request.belongs_to_run || request.is(Request::Step)
                 });
-                plan.at(&awaited, [Hang(Duration::MAX)], None, Retry);
-                plan.at(&awaited, [AppliedThenHang(Duration::MAX)], None, Retry);
-                plan.at(&awaited, [denied(), unknown(), Late], Some(Tables), Retry);
+                plan.at(&awaited, [Hang(Duration::MAX)], None, Redelivery);
+                plan.at(&awaited, [AppliedThenHang(Duration::MAX)], None, Redelivery);
+                plan.at(&awaited, [denied(), unknown(), Late], Some(Tables), Redelivery);
 
                 // These outages outlast the handler's own retries and fallbacks. In some of them,
                 // the first request is applied in whole or in part.
@@ -200,12 +201,12 @@ impl Rules<'_> {
                 for request in own_or_in_run {
                     if request.sent.is_own() {
                         for entry in 0..request.sent.entries() {
-                            plan.at(&[request], [UnprocessedEntry(entry)], Some(Tables), Retry);
-                            plan.at(&[request], [UnprocessedEntry(entry)], Some(Service), Retry);
+                            plan.at(&[request], [UnprocessedEntry(entry)], Some(Tables), Redelivery);
+                            plan.at(&[request], [UnprocessedEntry(entry)], Some(Service), Redelivery);
                         }
-                        plan.at(&[request], [LostReply, Throttled], Some(Tables), Retry);
+                        plan.at(&[request], [LostReply, Throttled], Some(Tables), Redelivery);
                     }
-                    plan.at(&[request], [Reset, LostReply, ServerError], Some(Service), Retry);
+                    plan.at(&[request], [Reset, LostReply, ServerError], Some(Service), Redelivery);
                 }
             }
         }
@@ -293,7 +294,7 @@ impl Plan<'_> {
         let new = sites.iter().filter(|site| {
             !known.contains(&site.point) && base.injection_in(site.delivery).is_none()
         });
-        self.at_calls(new.clone(), |site| Injection::AtCall(site, Retry));
+        self.at_calls(new.clone(), |site| Injection::AtCall(site, Redelivery));
         // A timeout after the effect comes first, because its report shows the worse harm.
         for side in [Side::After, Side::Before] {
             let can_fail = |site: &&CallSite| site.point.can_fail && site.point.side == side;

@@ -211,7 +211,7 @@ impl<'a> Search<'a> {
         let mut known = kinds(&trace.requests);
         let mut cases = Vec::new();
         for commit in trace.select(|observed| observed.is(Request::Commit)) {
-            let injection = commit.injection(Fault::CrashBefore, None, FollowUp::Retry);
+            let injection = commit.injection(Fault::CrashBefore, None, FollowUp::Redelivery);
             let crash = plain.with(commit.delivery, injection);
             let Some(mut found) = self.run_for_planning(&crash, self.are_done).await? else {
                 break;
@@ -240,7 +240,7 @@ impl<'a> Search<'a> {
         let last = trace.deliveries.saturating_sub(1);
         let earlier = trace.completions.iter().copied().filter(|at| *at < last);
         for delivery in earlier.chain([last]) {
-            let again = plain.with(delivery, Injection::NoResponse(FollowUp::Retry));
+            let again = plain.with(delivery, Injection::NoResponse(FollowUp::Redelivery));
             let Some(mut found) = self.run_for_planning(&again, self.are_done).await? else {
                 break;
             };

@@ -438,7 +438,7 @@ where
             let answers = self.deliver(run, case, events, injection).await?;
             let follow_up = FollowUp::after(injection);
             let delivered = feed.last_delivered();
-            let is_at_once = follow_up == FollowUp::RetryAtOnce;
+            let is_at_once = follow_up == FollowUp::RedeliveryAtOnce;
             if is_at_once && let Some((retry_window, gap)) = self.retry_window {
                 let lease = Box::pin(sandbox.longest_lease()).await;
                 self.gaps
@@ -462,7 +462,7 @@ where
                 });
             }
             feed.finish(&sandbox, &answers, injection);
-            if follow_up == FollowUp::RetryLater {
+            if follow_up == FollowUp::RedeliveryLater {
                 tokio::time::sleep(OVER_A_SECOND).await;
             }
             let has_come = |awaited: &mut Vec<String>| {

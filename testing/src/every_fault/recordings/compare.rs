@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::file::{Attribute, Call, Recording, RepeatedCall, Retry, Source};
+use super::file::{Attribute, Call, Recording, Redelivery, RepeatedCall, Source};
 use super::problem::{Finding, IdChange, Problem, Rejection};
 use crate::wire::outage::RUN;
 
@@ -29,7 +29,7 @@ pub(super) struct Observed {
 
 /// Returns what later code must match of this retry, which has started at a moment with these
 /// `records`, after these `calls`.
-pub(super) fn standard(retry: &Observed, records: &BTreeSet<&str>, calls: &[Call]) -> Retry {
+pub(super) fn standard(retry: &Observed, records: &BTreeSet<&str>, calls: &[Call]) -> Redelivery {
     let mut repeated_calls = Vec::new();
     for call in calls {
         // Without a key, each call takes effect, whatever the code.
@@ -46,7 +46,7 @@ pub(super) fn standard(retry: &Observed, records: &BTreeSet<&str>, calls: &[Call
         .records
         .iter()
         .filter(|id| records.contains(id.as_str()));
-    Retry {
+    Redelivery {
         records: reached.cloned().collect(),
         rejected_inputs: retry.rejections.keys().copied().collect(),
         repeated_calls,

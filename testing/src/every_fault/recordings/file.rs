@@ -63,7 +63,7 @@ pub(super) struct Moment {
     pub(super) puts: Vec<TableItem>,
     /// The keys of the items that are gone since the previous moment.
     pub(super) deletes: Vec<TableItem>,
-    pub(super) retry: Retry,
+    pub(super) retry: Redelivery,
 }
 
 /// An item in DynamoDB's JSON.
@@ -89,7 +89,7 @@ impl TableItem {
 
 /// What the recorded code does if all inputs are delivered again at a moment.
 #[derive(Default, PartialEq, Deserialize, Serialize)]
-pub(super) struct Retry {
+pub(super) struct Redelivery {
     /// The moment's idempotency records that it reaches.
     pub(super) records: BTreeSet<String>,
     /// The inputs that it fails, parks, skips or answers with 4xx, counted from 1.

@@ -13,7 +13,7 @@ use lambda_runtime::Context;
 use serde_json::Value;
 
 use super::compare::{self, Observed};
-use super::file::{Call, FORMAT, Moment, Recording, Retry, Source};
+use super::file::{Call, FORMAT, Moment, Recording, Redelivery, Source};
 use super::inputs;
 use super::problem::{Rejection, RejectionCause};
 use super::tables::{self, Items};
@@ -109,7 +109,7 @@ impl<'f> Player<'f> {
                 time_ms: millis(sandbox.clock().time()),
                 puts: items.puts_since(&previous_items),
                 deletes: items.deletes_since(&previous_items, sandbox),
-                retry: Retry::default(),
+                retry: Redelivery::default(),
             });
             let retried = Box::pin(self.retry(&inputs, &moments)).await?;
             if let Some(moment) = moments.last_mut() {
@@ -245,7 +245,7 @@ impl<'f> Player<'f> {
         while let Some(events) = feed.next(&sandbox) {
             let injection = crash
                 .filter(|crash| crash.delivery == run.log.history.len())
-                .map(|crash| crash.injection(Fault::CrashBefore, None, FollowUp::Retry));
+                .map(|crash| crash.injection(Fault::CrashBefore, None, FollowUp::Redelivery));
             let delivery = self
                 .test
                 .deliver(run, &self.case, events, injection.as_ref());
