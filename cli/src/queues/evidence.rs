@@ -130,7 +130,7 @@ impl<'a> Evidence<'a> {
         if verdict.has_unread_key {
             return;
         }
-        // A handler may pass any value of the message to `run`, so the record of such a call does
+        // A handler may pass any value of the message to `run`, so the record of such a `run` does
         // not confirm the options.
         self.has_record |= assessment.record.is_some() || seen_work.has(assessment);
         let record = assessment.record.as_ref();

@@ -48,7 +48,7 @@ pub(super) struct Verdict {
     /// be wrong.
     other_payload: Option<Payload>,
     pub(super) note: Option<Note>,
-    /// The record of an `Idempotency::run` call with the same key, if that call has done work.
+    /// The record of an `Idempotency::run` call with the same key, if that `run` has done work.
     pub(super) run: Option<Record>,
     /// The records of the `run`s with other keys that have begun a step inside the handler.
     pub(super) noted_runs: Vec<(RecordId, Record)>,
@@ -208,7 +208,7 @@ impl Judge {
                     Some(Suspicion::NoFingerprint)
                 }
                 // Only the message's own record confirms the key. A handler may pass any value of
-                // the message to `run`, so the record of such a call proves nothing.
+                // the message to `run`, so the record of such a `run` proves nothing.
                 None if assessment.record.is_none() && !has_unreadable_record(&assessment) => self
                     .suspect_key(message, arn, &assessment)
                     .await?
@@ -314,7 +314,7 @@ impl Judge {
     /// shows to the assessment. That record remains when the message's claim is released, and later
     /// attempts do not extend its retention.
     ///
-    /// Returns the record if the call has done work, and a suspicion if the message must be held
+    /// Returns the record if the `run` has done work, and a suspicion if the message must be held
     /// because of it.
     async fn read_run_record(
         &self,

@@ -36,7 +36,7 @@ use crate::explain::Topic;
 use crate::failure::Failure;
 use crate::interrupt;
 use crate::output::{Exit, Progress, print, print_json, tell};
-use crate::records::{State, calls, is_unreadable, steps};
+use crate::records::{State, is_unreadable, step_results, steps};
 use crate::visible::Lines;
 
 const RUN: &str = "run";
@@ -389,7 +389,7 @@ fn reason(assessment: &Assessment, loses_key: bool) -> Option<String> {
         _ if assessment
             .record
             .iter()
-            .flat_map(calls)
+            .flat_map(step_results)
             .any(|(_, result)| is_unreadable(result)) =>
         {
             "it fails again at a step without a readable result; `show` names it".to_owned()

@@ -65,7 +65,7 @@ const STEPS: &str = "steps";
 /// consumer, which has no `#`.
 pub(crate) const NOTE: &str = "#moved";
 
-/// The prefix of an entry in a record's steps that is not a call, but a label: a fact about the
+/// The prefix of an entry in a record's steps that is not a step, but a label: a fact about the
 /// steps, such as their HTTP client.
 const LABEL: &str = "%label#";
 /// The caveat for the steps of a record that is not completed.
@@ -99,7 +99,7 @@ async fn record_ids(
     Ok(ids)
 }
 
-/// Reads the `Idempotency::run` records that belong to a message's record: the call with the same
+/// Reads the `Idempotency::run` records that belong to a message's record: the `run` with the same
 /// key, and the reprocessing of a parked stream record with that key.
 async fn read_runs(
     store: &impl ReadRecord,
@@ -266,8 +266,8 @@ pub(crate) fn is_unreadable(result: &str) -> bool {
     result.starts_with('!')
 }
 
-/// Returns the names and results of the calls that a record holds.
-pub(crate) fn calls(record: &Record) -> impl Iterator<Item = (&String, &String)> {
+/// Returns the names and results of the steps that a record holds.
+pub(crate) fn step_results(record: &Record) -> impl Iterator<Item = (&String, &String)> {
     record
         .steps
         .iter()

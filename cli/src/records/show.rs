@@ -12,8 +12,8 @@ use super::lookup::{Lookup, ReadRecord as _};
 use super::scan::Scan;
 use super::step::Step;
 use super::{
-    EndNote, State, UNLISTED, calls, is_unreadable, may_be_parked, name_hint, noted_runs,
-    read_all_runs, record_ids, short, until,
+    EndNote, State, UNLISTED, is_unreadable, may_be_parked, name_hint, noted_runs, read_all_runs,
+    record_ids, short, step_results, until,
 };
 use crate::args::{Records, Show};
 use crate::clients::Clients;
@@ -219,7 +219,7 @@ fn json(id: &RecordId, found: &Found, now: Moment, records: &Records) -> Value {
         "expiration": record.expiration,
         "lease_until_ms": record.lease.map(|lease| lease.as_millis()),
         "result": result,
-        "steps": calls(record).map(|(name, _)| name).collect::<Vec<_>>(),
+        "steps": step_results(record).map(|(name, _)| name).collect::<Vec<_>>(),
         "unsettled_steps": record.unsettled_steps(),
         "runs": Vec::from_iter(noted_runs(record).iter().map(RecordId::to_string)),
         "step_details": details.collect::<Vec<_>>(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use lambda_idempotency::internal::record_id::downstream_key;
 use lambda_idempotency::internal::{Moment, Record, hashed_step_name};
 
-use super::{calls, is_unreadable, short};
+use super::{is_unreadable, short, step_results};
 use crate::duration::format_time;
 use crate::record_id::RecordId;
 
@@ -30,7 +30,8 @@ pub(crate) struct Step<'a> {
 impl<'a> Step<'a> {
     /// Returns the steps of a record, first those with a saved result. A label is no step.
     pub(crate) fn all(record: &'a Record) -> impl Iterator<Item = Self> {
-        let saved = calls(record).map(|(name, result)| (name.clone(), Some(result.as_str())));
+        let saved =
+            step_results(record).map(|(name, result)| (name.clone(), Some(result.as_str())));
         let begun = record.steps_without_result().into_iter();
         let in_doubt = record.unsettled_steps();
         let all = saved.chain(begun.map(|name| (name, None)));

@@ -189,10 +189,10 @@ impl EveryFault {
             .map(|event| serde_json::value::to_raw_value(&event))
             .collect::<Result<_, _>>()?;
         let mut invocations = self.invocations(&events);
-        for call in &invocations.all {
-            if let Some(again) = copies::resend_event(call.body()) {
-                let copy = call.sent_again().field("body", again);
-                invocations.copies.push((call.id().to_owned(), copy));
+        for invocation in &invocations.all {
+            if let Some(again) = copies::resend_event(invocation.body()) {
+                let copy = invocation.sent_again().field("body", again);
+                invocations.copies.push((invocation.id().to_owned(), copy));
             }
         }
         let mut bodies = invocations.all.iter().map(SqsMessage::body);

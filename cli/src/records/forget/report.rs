@@ -7,7 +7,7 @@ use crate::explain::Topic;
 use crate::failure::Failure;
 use crate::output::{print_line, tell};
 use crate::record_id::RecordId;
-use crate::records::{State, UNLISTED, calls, may_be_parked, steps};
+use crate::records::{State, UNLISTED, may_be_parked, step_results, steps};
 
 const UNDO_FIRST: &str = "without its record, a message runs again if it is redelivered, redriven \
     or resent: first undo its writes, or they are applied a second time";
@@ -84,7 +84,7 @@ pub(super) fn writes_to_undo(plan: &Plan<'_>) {
 fn loss(record: &Record) -> String {
     let mut text = String::new();
     if let steps @ [_, ..] = &steps(record)[..] {
-        let count = calls(record).count();
+        let count = step_results(record).count();
         text += &format!(
             "; the results of {count} calls are lost (steps: {})",
             steps.join(", ")
