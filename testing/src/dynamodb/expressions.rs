@@ -20,7 +20,7 @@ use serde::Deserialize as _;
 use serde_dynamo::Item;
 use serde_json::Value;
 
-use super::rejection::{Fault, Kind, Rejection};
+use super::rejection::{ExpressionError, Kind, Rejection};
 
 const NAMES: &str = "ExpressionAttributeNames";
 const VALUES: &str = "ExpressionAttributeValues";
@@ -54,7 +54,7 @@ pub(super) fn check(action: &Value) -> Result<(), Rejection<'_>> {
             Kind::Condition | Kind::Filter | Kind::KeyCondition => check_condition(text, &values),
             Kind::Projection => Ok(()),
         });
-        checked.map_err(|fault| Rejection::Invalid(kind, fault))?;
+        checked.map_err(|error| Rejection::Invalid(kind, error))?;
         if kind == Kind::KeyCondition && has_empty_value(text, action) {
             return Err(Rejection::EmptyKey);
         }
@@ -96,7 +96,7 @@ fn check_as_the_library_does(action: &Value, values: Values) -> Result<(), Rejec
 
 /// Counts the operators and functions, and rejects a name that begins with an underscore. A name
 /// such as `_version` needs a placeholder.
-fn check_tokens(text: &str, kind: Kind) -> Result<(), Fault<'_>> {
+fn check_tokens(text: &str, kind: Kind) -> Result<(), ExpressionError<'_>> {
     let language = match kind {
         Kind::Update => Language::Update,
         _ => Language::Condition,
@@ -105,7 +105,7 @@ fn check_tokens(text: &str, kind: Kind) -> Result<(), Fault<'_>> {
     for token in Lexer::new(text, language) {
         let is_operator = match token.kind {
             TokenKind::Name if token.text.starts_with('_') => {
-                return Err(Fault::Underscore(token.text));
+                return Err(ExpressionError::Underscore(token.text));
             }
             TokenKind::Function | TokenKind::Sign(_) => true,
             TokenKind::Comparator(_) => language == Language::Condition,
@@ -116,7 +116,7 @@ fn check_tokens(text: &str, kind: Kind) -> Result<(), Fault<'_>> {
         operators += usize::from(is_operator);
     }
     if operators > MAX_OPERATORS {
-        return Err(Fault::TooManyOperators(operators));
+        return Err(ExpressionError::TooManyOperators(operators));
     }
     Ok(())
 }
@@ -129,23 +129,23 @@ fn has_empty_value(condition: &str, action: &Value) -> bool {
 
 /// Leaves a syntax error to the emulator, except for the name of a function. The emulator takes
 /// that name in capitals, too.
-fn check_syntax_error(error: SyntaxError<'_>) -> Result<(), Fault<'_>> {
+fn check_syntax_error(error: SyntaxError<'_>) -> Result<(), ExpressionError<'_>> {
     match error {
-        SyntaxError::UnknownFunction(name, _) => Err(Fault::FunctionName(name)),
+        SyntaxError::UnknownFunction(name, _) => Err(ExpressionError::FunctionName(name)),
         _ => Ok(()),
     }
 }
 
-fn check_update<'a>(text: &'a str, action: &'a Value) -> Result<(), Fault<'a>> {
+fn check_update<'a>(text: &'a str, action: &'a Value) -> Result<(), ExpressionError<'a>> {
     // Check here that each placeholder is defined. In a transaction, the emulator skips that check
     // after a failed condition.
     for token in Lexer::new(text, Language::Update) {
         match token.kind {
             TokenKind::NamePlaceholder if action[NAMES][token.text].is_null() => {
-                return Err(Fault::UndefinedName(token.text));
+                return Err(ExpressionError::UndefinedName(token.text));
             }
             TokenKind::ValuePlaceholder if action[VALUES][token.text].is_null() => {
-                return Err(Fault::UndefinedValue(token.text));
+                return Err(ExpressionError::UndefinedValue(token.text));
             }
             _ => {}
         }
@@ -158,13 +158,13 @@ fn check_update<'a>(text: &'a str, action: &'a Value) -> Result<(), Fault<'a>> {
         if let Some(name) = top_level_target(update, action)
             && !action["Key"][name].is_null()
         {
-            return Err(Fault::ChangesKey(name));
+            return Err(ExpressionError::ChangesKey(name));
         }
     }
     Ok(())
 }
 
-fn check_condition<'a>(text: &'a str, values: &Values) -> Result<(), Fault<'a>> {
+fn check_condition<'a>(text: &'a str, values: &Values) -> Result<(), ExpressionError<'a>> {
     let condition = match parse_condition(text) {
         Ok(condition) => condition.root,
         Err(error) => return check_syntax_error(error),
@@ -173,7 +173,10 @@ fn check_condition<'a>(text: &'a str, values: &Values) -> Result<(), Fault<'a>> 
     predicates.try_for_each(|predicate| check_predicate(predicate, values))
 }
 
-fn check_predicate(predicate: &Predicate<'_>, values: &Values) -> Result<(), Fault<'static>> {
+fn check_predicate(
+    predicate: &Predicate<'_>,
+    values: &Values,
+) -> Result<(), ExpressionError<'static>> {
     let takes = |operator, operands: &[&Operand<'_>], fits: fn(&AttributeValue) -> bool| {
         let mut given = operands
             .iter()
@@ -181,15 +184,17 @@ fn check_predicate(predicate: &Predicate<'_>, values: &Values) -> Result<(), Fau
         if given.all(fits) {
             Ok(())
         } else {
-            Err(Fault::OperandType(operator))
+            Err(ExpressionError::OperandType(operator))
         }
     };
     let has_order = |value: &AttributeValue| value.is_s() || value.is_n() || value.is_b();
     match predicate {
         Predicate::Compare(one @ Operand::Path(_), comparator, other) if one == other => {
-            Err(Fault::NotDistinct(comparator.as_str()))
+            Err(ExpressionError::NotDistinct(comparator.as_str()))
         }
-        Predicate::Contains(one, other) if one == other => Err(Fault::NotDistinct("contains")),
+        Predicate::Contains(one, other) if one == other => {
+            Err(ExpressionError::NotDistinct("contains"))
+        }
         Predicate::Compare(one, comparator, other) if comparator.is_ordering() => {
             takes(comparator.as_str(), &[one, other], has_order)
         }
@@ -209,16 +214,19 @@ fn check_predicate(predicate: &Predicate<'_>, values: &Values) -> Result<(), Fau
             }
         }
         Predicate::In(_, list) if list.len() > MAX_IN_OPERANDS => {
-            Err(Fault::TooManyOperands(list.len()))
+            Err(ExpressionError::TooManyOperands(list.len()))
         }
         _ => Ok(()),
     }
 }
 
-fn check_bounds(lower: &AttributeValue, upper: &AttributeValue) -> Result<(), Fault<'static>> {
+fn check_bounds(
+    lower: &AttributeValue,
+    upper: &AttributeValue,
+) -> Result<(), ExpressionError<'static>> {
     use AttributeValue::{B, N, S};
     if discriminant(lower) != discriminant(upper) {
-        return Err(Fault::BoundsOfTwoTypes);
+        return Err(ExpressionError::BoundsOfTwoTypes);
     }
     let are_reversed = match (lower, upper) {
         (S(lower), S(upper)) => lower > upper,
@@ -228,7 +236,7 @@ fn check_bounds(lower: &AttributeValue, upper: &AttributeValue) -> Result<(), Fa
         _ => false,
     };
     if are_reversed {
-        return Err(Fault::BoundsReversed);
+        return Err(ExpressionError::BoundsReversed);
     }
     Ok(())
 }

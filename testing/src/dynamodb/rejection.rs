@@ -41,7 +41,7 @@ pub(super) enum Rejection<'a> {
     EmptyMap(&'static str),
     /// A query asks for a key that is empty.
     EmptyKey,
-    Invalid(Kind, Fault<'a>),
+    Invalid(Kind, ExpressionError<'a>),
     /// One of the library's own checks has failed, with this error.
     Parameter(String),
 }
@@ -53,7 +53,7 @@ impl Rejection<'_> {
 }
 
 /// What is wrong with one expression. A text is the name, placeholder or operator at fault.
-pub(super) enum Fault<'a> {
+pub(super) enum ExpressionError<'a> {
     Underscore(&'a str),
     FunctionName(&'a str),
     UndefinedName(&'a str),
@@ -76,13 +76,13 @@ impl fmt::Display for Rejection<'_> {
                 "One or more parameter values are not valid. The AttributeValue for a key attribute \
                  cannot contain an empty string value.",
             ),
-            Self::Invalid(kind, fault) => write!(f, "Invalid {}: {fault}", kind.member()),
+            Self::Invalid(kind, error) => write!(f, "Invalid {}: {error}", kind.member()),
             Self::Parameter(error) => write!(f, "One or more parameter values were invalid: {error}"),
         }
     }
 }
 
-impl fmt::Display for Fault<'_> {
+impl fmt::Display for ExpressionError<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Underscore(name) => write!(f, "Syntax error; token: \"_\", near: \"{name}\""),

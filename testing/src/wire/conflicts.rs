@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde_json::{Value, json};
 
 use super::fault::error;
-use super::keys::{Item, Keys};
+use super::keys::{ItemKey, Keys};
 use super::request::Sent;
 
 /// The items of running transactions.
@@ -19,7 +19,7 @@ pub(super) struct Conflicts(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     are_shown: bool,
-    held: HashSet<Item>,
+    held: HashSet<ItemKey>,
     rejected: u32,
 }
 
@@ -27,7 +27,7 @@ struct State {
 /// items.
 pub(super) struct UnderWay {
     conflicts: Conflicts,
-    items: Vec<Item>,
+    items: Vec<ItemKey>,
 }
 
 impl Conflicts {
@@ -64,7 +64,7 @@ impl Conflicts {
                     .collect();
                 if items.iter().flatten().any(|item| state.held.contains(item)) {
                     state.rejected += 1;
-                    let reason = |item: &Option<Item>| match item {
+                    let reason = |item: &Option<ItemKey>| match item {
                         Some(item) if state.held.contains(item) => {
                             json!({ "Code": "TransactionConflict" })
                         }

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::request::Sent;
 
 /// A table, and the values of a key in it, the partition key first.
-pub(super) type Item = (String, Vec<String>);
+pub(super) type ItemKey = (String, Vec<String>);
 
 /// The key attributes by table. Any other table has the key `id`.
 #[derive(Default)]
@@ -16,7 +16,7 @@ pub(super) struct Keys(pub(super) HashMap<String, Vec<String>>);
 
 impl Keys {
     /// Returns the items of a single request, a transaction or a `BatchWriteItem`.
-    pub(super) fn items(&self, sent: &Sent) -> Vec<Item> {
+    pub(super) fn items(&self, sent: &Sent) -> Vec<ItemKey> {
         let writes = sent.actions().into_iter().chain([&sent.body]);
         let mut items: Vec<_> = writes.filter_map(|write| self.item(write)).collect();
         for (table, entries) in sent.body["RequestItems"].as_object().into_iter().flatten() {
@@ -28,11 +28,11 @@ impl Keys {
         items
     }
 
-    pub(super) fn item(&self, write: &Value) -> Option<Item> {
+    pub(super) fn item(&self, write: &Value) -> Option<ItemKey> {
         self.item_in(write["TableName"].as_str()?, write)
     }
 
-    fn item_in(&self, table: &str, write: &Value) -> Option<Item> {
+    fn item_in(&self, table: &str, write: &Value) -> Option<ItemKey> {
         let attributes = write.get("Key").or_else(|| write.get("Item"))?;
         let value = |name: &str| {
             Some(

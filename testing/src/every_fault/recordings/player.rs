@@ -38,7 +38,7 @@ pub(super) type SetUp<'f> = Box<dyn Fn(Sandbox, Mode) -> Result<Function<'f>, Te
 
 type NoInvariant = fn(Sandbox) -> Ready<Result<(), TestError>>;
 
-type Run<'f> = run::Run<Function<'f>, Invocation<'f>>;
+type PlayerRun<'f> = run::Run<Function<'f>, Invocation<'f>>;
 
 pub(super) struct Player<'f> {
     test: Test<SetUp<'f>, NoInvariant>,
@@ -154,7 +154,7 @@ impl<'f> Player<'f> {
         self.deliver_all(&mut run, inputs).await
     }
 
-    async fn start(&self) -> Result<Run<'f>, TestError> {
+    async fn start(&self) -> Result<PlayerRun<'f>, TestError> {
         let run = self.test.start(&self.case).await.map_err(Failure::text)?;
         run.log.sandbox.show_step_names();
         Ok(run)
@@ -162,7 +162,7 @@ impl<'f> Player<'f> {
 
     async fn deliver_all(
         &mut self,
-        run: &mut Run<'f>,
+        run: &mut PlayerRun<'f>,
         inputs: &[Value],
     ) -> Result<Observed, TestError> {
         let items = Items::read(&run.log.sandbox).await?;
@@ -206,7 +206,7 @@ impl<'f> Player<'f> {
         &mut self,
         inputs: &[Value],
         crash: Option<&ObservedRequest>,
-    ) -> Result<(String, Run<'f>), TestError> {
+    ) -> Result<(String, PlayerRun<'f>), TestError> {
         let mut run = self.start().await?;
         for (number, input) in (1..).zip(inputs) {
             self.deliver(&mut run, input, crash).await?;
@@ -232,7 +232,7 @@ impl<'f> Player<'f> {
     /// Delivers one input until it is done, is given up, or meets the crash. Returns whether it is done.
     async fn deliver(
         &mut self,
-        run: &mut Run<'f>,
+        run: &mut PlayerRun<'f>,
         input: &Value,
         crash: Option<&ObservedRequest>,
     ) -> Result<bool, TestError> {
@@ -263,7 +263,7 @@ fn is_write(request: &ObservedRequest) -> bool {
     request.records_work() || request.is(Request::Claim) || request.is(Request::Release)
 }
 
-fn calls(run: &Run<'_>) -> Vec<Call> {
+fn calls(run: &PlayerRun<'_>) -> Vec<Call> {
     let to_call = |[name, key, answer]: [&str; 3]| Call {
         name: name.to_owned(),
         key: key.to_owned(),
