@@ -251,7 +251,7 @@ fn text(name: &str, report: &Report, fixes_for: FixesFor) -> String {
             found.code
         ));
     }
-    // A text of the template may have line breaks.
+    // A string from the template may have line breaks.
     lines.iter().map(|line| visible(line) + "\n").collect()
 }
 

@@ -48,18 +48,18 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// Prints a text to standard output. The caller must have escaped any line breaks in foreign text.
+/// Prints text to standard output. The caller must have escaped any line breaks in foreign text.
 /// It is no error if the reader, such as `head`, has closed the pipe.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
     print_if_read(text).map(drop)
 }
 
-/// Prints a text as exactly one line, with its control characters escaped.
+/// Prints text as exactly one line, with its control characters escaped.
 pub(crate) fn print_line(text: &str) -> Result<(), Failure> {
     print(&(visible(text) + "\n"))
 }
 
-/// Prints a text, and returns whether the output still has a reader.
+/// Prints text, and returns whether the output still has a reader.
 pub(crate) fn print_if_read(text: &str) -> Result<bool, Failure> {
     let text = visible_except(text, &['\n', '\t']);
     let mut output = io::stdout().lock();
@@ -86,7 +86,7 @@ pub(crate) fn tell(text: &str) {
     tell_unescaped(&(visible(text) + "\n"));
 }
 
-/// Writes a text of our own to standard error. Unlike `eprint!`, it does not panic if no one reads
+/// Writes our own text to standard error. Unlike `eprint!`, it does not panic if no one reads
 /// it.
 pub(crate) fn tell_unescaped(text: &str) {
     let _ = io::stderr().write_all(text.as_bytes());

@@ -30,7 +30,7 @@ fn is_control(character: char) -> bool {
         || matches!(character, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
-/// A text to which each `writeln!` adds exactly one [`visible`] line.
+/// A string to which each `writeln!` adds exactly one [`visible`] line.
 #[derive(Default)]
 pub(crate) struct Lines(pub(crate) String);
 

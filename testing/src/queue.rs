@@ -250,7 +250,7 @@ impl Queue {
             .first()
             .map(|at| self.messages[*at].message.source_arn().clone());
         for at in batch.iter().rev() {
-            if !answer.brings_back(self.messages[*at].message.id()) {
+            if !answer.redelivers(self.messages[*at].message.id()) {
                 self.messages.remove(*at);
             }
         }

@@ -29,8 +29,8 @@ pub(super) struct Facts {
     moved_rival: Option<String>,
     /// Why the forecast may be wrong, if it may.
     suspicion: Option<Suspicion>,
-    /// Whether `--accept` can clear the suspicion. It can if the message would continue earlier work,
-    /// and the only problem is that the record's fingerprint was made with other settings.
+    /// Whether `--accept` can clear the suspicion. It can if the message would continue earlier
+    /// work, and the only problem is that the record's fingerprint was made with other settings.
     is_suspicion_acceptable: bool,
     /// Why the handler would not run for the message, or `None` if it would run.
     obstacle: Option<(Topic, &'static str)>,

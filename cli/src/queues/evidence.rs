@@ -437,8 +437,8 @@ fn orders(parts: &[&str]) -> Vec<String> {
     (0..parts.len()).flat_map(starting_at).collect()
 }
 
-/// Returns whether a value is worth trying as a key. Long texts are not. Neither are small numbers
-/// outside an id field: if keys are sequential numbers, almost any amount equals some key.
+/// Returns whether a value is worth trying as a key. Long strings are not. Neither are small
+/// numbers outside an id field: if keys are sequential numbers, almost any amount equals some key.
 fn may_be_key(value: &str, place: &str) -> bool {
     let is_small_number =
         value.len() < MIN_ID_DIGITS && value.bytes().all(|byte| byte.is_ascii_digit());

@@ -1,6 +1,6 @@
 //! Tracks the received messages that the command keeps hidden, and chooses the visibility timeout.
 //!
-//! If reading a long queue takes longer than the timeout, messages come back before the end is
+//! If reading a long queue takes longer than the timeout, messages reappear before the end is
 //! reached. The timeout of later receives is then raised.
 
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use crate::output::tell;
 
 /// The limit of SQS.
 const MAX_VISIBILITY_SECONDS: i32 = 43_200;
-/// The number of messages that must come back before the timeout counts as too short. A standard
+/// The number of messages that must reappear before the timeout counts as too short. A standard
 /// queue delivers a few messages twice in any case.
 const MAX_RETURNS: usize = 10;
 /// The factor by which the timeout then grows. Returning messages take the place of unread ones in
@@ -44,7 +44,7 @@ pub(super) struct Hidden {
     /// The latest receipt handle of each message and the visibility timeout of that receive, by
     /// message id.
     receipts: BTreeMap<String, (String, Timeout)>,
-    /// The number of messages that have come back although they were hidden with the current
+    /// The number of messages that have reappeared although they were hidden with the current
     /// timeout.
     returns: usize,
     /// The visibility timeout of the last receive.
@@ -65,7 +65,7 @@ impl Hidden {
     }
 
     /// Adds the messages of one receive. Returns whether the visibility timeout was raised because
-    /// too many messages have come back.
+    /// too many messages have reappeared.
     pub(super) fn add(&mut self, messages: &[Message], asked_at: SystemTime) -> bool {
         self.last = Timeout {
             began: asked_at,

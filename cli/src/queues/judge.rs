@@ -44,8 +44,8 @@ pub(super) struct Verdict {
     /// record was then not read.
     pub(super) has_unread_key: bool,
     pub(super) payload: Option<Payload>,
-    /// The key and payload that the message would have with another `--envelope`, if that option may
-    /// be wrong.
+    /// The key and payload that the message would have with another `--envelope`, if that option
+    /// may be wrong.
     other_payload: Option<Payload>,
     pub(super) note: Option<Note>,
     /// The record of an `Idempotency::run` call with the same key, if that `run` has done work.
@@ -260,9 +260,9 @@ impl Judge {
         self.assess(messages, arn, self.envelope, &[]).await
     }
 
-    /// Returns the suspicion that counts for a message. For a message that would run, that is the first
-    /// suspicion of any read: the record that caused it may be gone by the second read, but that does
-    /// not resolve the suspicion.
+    /// Returns the suspicion that counts for a message. For a message that would run, that is the
+    /// first suspicion of any read: the record that caused it may be gone by the second read, but
+    /// that does not resolve the suspicion.
     fn remember_suspicion(
         &self,
         message: &Message,
@@ -497,8 +497,8 @@ impl Judge {
         Ok(None)
     }
 
-    /// Returns the suspicion for a fingerprint that was made with other settings. It names the options
-    /// that match those settings.
+    /// Returns the suspicion for a fingerprint that was made with other settings. It names the
+    /// options that match those settings.
     pub(super) fn uncompared(&self, stored: &Fingerprint) -> Suspicion {
         match (is_default(stored), self.fingerprint_at.is_empty()) {
             (true, true) => Suspicion::OneDetailType,

@@ -65,7 +65,7 @@ pub(super) struct Queue<'a> {
     has_hide_option: bool,
     /// Whether SQS has reported its limit of messages in flight, and no new message has come since.
     is_at_limit: bool,
-    /// The number of consecutive received messages that were seen before. Messages come back when
+    /// The number of consecutive received messages that were seen before. Messages reappear when
     /// their visibility timeout ends.
     seen_again: usize,
     spare_receives: usize,
@@ -283,7 +283,7 @@ impl<'a> Queue<'a> {
     }
 
     /// Returns the number of messages seen, not counting moved messages that have failed again and
-    /// come back.
+    /// returned to this queue.
     fn count_seen(&self) -> u64 {
         u64::try_from(self.seen.len() - self.failed_again.min(self.moved.len())).unwrap_or(u64::MAX)
     }

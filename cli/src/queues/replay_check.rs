@@ -73,8 +73,8 @@ struct Line {
     moved_rival: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
-    /// The reason as it is printed. For a [`Suspicion`], it has the short summary instead of the fixed
-    /// text of the JSON output.
+    /// The reason as it is printed. For a [`Suspicion`], it has the short summary instead of the
+    /// fixed text of the JSON output.
     #[serde(skip)]
     remark: Option<String>,
     #[serde(skip)]

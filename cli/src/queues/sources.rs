@@ -224,7 +224,7 @@ fn is_from_a_service(message: &Message) -> bool {
     let body = serde_json::from_str::<Value>(text);
     let has = |name: &&str| match &body {
         Ok(body) => body.get(name).is_some(),
-        // Services pass on JSON that this parser rejects, such as half of a surrogate pair.
+        // Services forward JSON that this parser rejects, such as half of a surrogate pair.
         Err(_) => text.contains(name),
     };
     let has_members = |names: &[&str]| names.iter().all(has);

@@ -13,7 +13,7 @@ use lambda_idempotency::internal::record_id::{HASHED, Namespace, REDRIVE};
 /// The start of the `run` key under which a skipped stream record is saved. A SHA-256 follows it.
 const SKIPPED: &str = "skipped#";
 
-/// The id of an item in the idempotency table. Two ids are equal if their texts are.
+/// The id of an item in the idempotency table. Two ids are equal if their strings are.
 #[derive(Clone, Debug)]
 pub(crate) struct RecordId {
     text: String,

@@ -33,7 +33,7 @@ enum Work {
     Parked,
     /// The record was unfinished, and had the steps with these names.
     Unfinished(String),
-    /// A text that a later version of the command has written.
+    /// A note that a later version of the CLI has written.
     Unknown(String),
 }
 

@@ -1,5 +1,5 @@
-//! `forget --step`: removes steps from an unfinished record, so that its message can go on without
-//! them.
+//! `forget --step`: removes steps from an unfinished record, so that its message can continue
+//! without them.
 
 use std::time::SystemTime;
 

@@ -117,7 +117,7 @@ impl Reprocessing {
         }
     }
 
-    /// Returns the part of the transaction that keeps the reprocessing from going on with the old
+    /// Returns the part of the transaction that keeps the reprocessing from continuing with the old
     /// steps. Its record loses its token, even if its steps stay.
     fn own_write(
         &self,

@@ -1,5 +1,5 @@
-//! `resolve`: stores a provider's answer as the result of a step, so that the next attempt goes on
-//! without the call.
+//! `resolve`: stores a provider's answer as the result of a step, so that the next attempt
+//! continues without the call.
 
 use std::time::SystemTime;
 

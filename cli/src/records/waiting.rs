@@ -1,4 +1,4 @@
-//! Whether a record waits for an attempt that would go on with what `resolve` changes.
+//! Whether a record waits for an attempt that would continue with what `resolve` changes.
 
 use aws_sdk_dynamodb::Client;
 use lambda_idempotency::internal::{Moment, Record};

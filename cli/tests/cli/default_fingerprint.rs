@@ -175,7 +175,7 @@ async fn an_unfinished_record_is_continued_only_by_its_own_body() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_claim_is_not_done_and_keeps_another_body_out() {
+async fn a_claim_is_not_done_and_keeps_a_different_body_out() {
     let table = Table::new().await;
     table.0.crash_before(Request::Commit);
     table.deliver(&table.service(30), FIRST).await;

@@ -63,14 +63,14 @@ fn replay_check(endpoint: &Endpoint) -> Told {
 #[test]
 fn a_message_is_judged_and_moved_under_the_id_that_has_its_record() {
     let first = Delivery::identity_value("m-0", "{}");
-    let of_another_body = Delivery::identity_value("m-0", "[]");
+    let of_a_different_body = Delivery::identity_value("m-0", "[]");
     for (letter, id) in [
         (moved_by_sqs(letter(9, &[])), "dead-1"),
         (letter(0, &[(IDENTITY, &first), ORIGINAL, REASON]), "m-0"),
         (moved_by_sqs(letter(9, &[(IDENTITY, &first)])), "m-0"),
-        (letter(9, &[(IDENTITY, &of_another_body)]), "dead-1"),
+        (letter(9, &[(IDENTITY, &of_a_different_body)]), "dead-1"),
         (
-            letter(0, &[(IDENTITY, &of_another_body), ORIGINAL, REASON]),
+            letter(0, &[(IDENTITY, &of_a_different_body), ORIGINAL, REASON]),
             "dead-1",
         ),
         // From a function that writes no identity.

@@ -330,13 +330,13 @@ fn the_completed_record_of_a_neighbor_confirms_no_key() {
 #[test]
 fn no_completion_confirms_a_consumer() {
     let expired = next_to("p").records["p"].clone();
-    let of_another_body =
+    let of_a_different_body =
         json!({"status": {"S": "COMPLETED"}, "validation": {"S": format!("1:body:{:064}", 0)}});
     for (record, command, code) in [
         (&expired, "replay-check dead", 3),
         (&expired, "redrive dead --to q", 2),
-        (&of_another_body, "replay-check dead", 3),
-        (&of_another_body, "redrive dead --to q", 2),
+        (&of_a_different_body, "replay-check dead", 3),
+        (&of_a_different_body, "redrive dead --to q", 2),
     ] {
         let mut queues = letters(&[FIRST]);
         queues.records.insert("payments#p".into(), record.clone());

@@ -126,7 +126,7 @@ fn steps_that_a_completion_has_kept_are_listed() {
 }
 
 #[test]
-fn a_fingerprint_for_steps_rejects_another_body_only_until_the_completion() {
+fn a_fingerprint_for_steps_rejects_a_different_body_only_until_the_completion() {
     let mut record = given_up();
     record["validation"] = json!({"S": "steps:1:body:0"});
     replay_check(&table(record.clone())).expect(0, &["1 fail"]);

@@ -55,7 +55,7 @@ pub(crate) fn counts(told: &Told) -> Value {
     serde_json::from_str(&told.output).unwrap_or_else(|_| panic!("{told:?}"))
 }
 
-/// Redrives a queue whose only message comes back, and expects it to be moved once.
+/// Redrives a queue whose only message reappears, and expects it to be moved once.
 #[track_caller]
 fn expect_one_move(back: impl Fn(String) -> Value + Send + 'static) {
     let first = std::sync::OnceLock::new();

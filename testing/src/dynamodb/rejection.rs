@@ -52,7 +52,7 @@ impl Rejection<'_> {
     }
 }
 
-/// What is wrong with one expression. A text is the name, placeholder or operator at fault.
+/// What is wrong with one expression. A string is the name, placeholder or operator at fault.
 pub(super) enum ExpressionError<'a> {
     Underscore(&'a str),
     FunctionName(&'a str),

@@ -218,7 +218,7 @@ pub(super) struct ObservedRequest {
 }
 
 impl ObservedRequest {
-    /// Returns a text that identifies this kind of request across runs. It has the operation, the
+    /// Returns a string that identifies this kind of request across runs. It has the operation, the
     /// tables and the update expression, but no values, because keys and tokens change.
     pub(super) fn kind(&self) -> String {
         let Sent {

@@ -392,10 +392,12 @@ impl Feed<'_> {
                     } = answer
                     {
                         for (id, response) in ids.iter().zip(responses) {
-                            queue.change_body(id, |event| records::coming_back(event, response));
+                            queue.change_body(id, |event| {
+                                records::redelivered_event(event, response)
+                            });
                         }
                     }
-                    ids.retain(|id| answer.brings_back(id));
+                    ids.retain(|id| answer.redelivers(id));
                 }
                 queue.finish(sandbox, batch, &Answer::Response(ids.concat()));
                 match follow_up {

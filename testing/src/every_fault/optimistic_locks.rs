@@ -38,7 +38,7 @@ fn has_lock(write: &Value) -> bool {
 }
 
 /// Returns `false` if the write leaves the attribute `name` with this value. Both arguments
-/// are the texts on each side of an `=` in the condition, which may be part of a `<=` or `>=`.
+/// are the strings on each side of an `=` in the condition, which may be part of a `<=` or `>=`.
 fn changes(write: &Value, name: &str, value: &str) -> bool {
     let names = &write["ExpressionAttributeNames"];
     let attribute = |word: &'_ str| names[word].as_str().unwrap_or(word).to_owned();

@@ -133,17 +133,17 @@ pub(super) fn failures(response: &Value) -> Vec<&Value> {
 ///
 /// Returns `None` if the response lists no record or an unknown record. The event then succeeds or
 /// fails as a whole.
-pub(super) fn coming_back(event: &str, response: &Value) -> Option<String> {
+pub(super) fn redelivered_event(event: &str, response: &Value) -> Option<String> {
     let listed = failures(response);
     let mut unknown = listed.clone();
     let rest = edit(event, |records| {
-        let mut comes_back = false;
+        let mut is_redelivered = false;
         records.retain(|record| {
             let record: Value = record.get().parse().unwrap_or_default();
             unknown.retain(|name| !has_name(&record, name));
-            comes_back &= record["messageId"].is_null() && record["topic"].is_null();
-            comes_back |= listed.iter().any(|name| has_name(&record, name));
-            comes_back
+            is_redelivered &= record["messageId"].is_null() && record["topic"].is_null();
+            is_redelivered |= listed.iter().any(|name| has_name(&record, name));
+            is_redelivered
         });
     });
     if listed.is_empty() || !unknown.is_empty() {

@@ -97,7 +97,7 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
             (self.stopped.last_mut(), self.log.history.last_mut())
         {
             self.log.sandbox.wire().resume();
-            process.go_on();
+            process.resume();
             let _ = supervise(&self.log.sandbox, work.as_mut()).await?;
             self.log.sandbox.wire().settled().await;
             last.overtaken = self.log.sandbox.reports().take();

@@ -100,7 +100,7 @@ impl Answer {
         }
     }
 
-    pub(crate) fn brings_back(&self, id: &str) -> bool {
+    pub(crate) fn redelivers(&self, id: &str) -> bool {
         match self {
             Self::Response(failures) | Self::Other { failures, .. } => {
                 failures.iter().any(|failed| failed == id)
@@ -219,7 +219,7 @@ impl Deliveries {
     pub fn coming_back(&self) -> Vec<&str> {
         self.ids
             .iter()
-            .filter(|id| self.answer.brings_back(id))
+            .filter(|id| self.answer.redelivers(id))
             .map(String::as_str)
             .collect()
     }

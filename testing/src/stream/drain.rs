@@ -98,9 +98,9 @@ impl Stream {
         batch: &StreamBatch,
         response: Option<&Value>,
     ) -> bool {
-        let goes_on = self.finish(batch, response);
-        self.shards[batch.shard].is_paused = !goes_on;
-        goes_on
+        let has_progressed = self.finish(batch, response);
+        self.shards[batch.shard].is_paused = !has_progressed;
+        has_progressed
     }
 
     /// Lets all shards deliver again, and returns whether any shard was paused.

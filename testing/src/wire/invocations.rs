@@ -22,7 +22,7 @@ pub(super) struct Invocations {
 struct Stall {
     /// The invocation that sent the request, or `None` if the kit does not run it.
     invocation: Option<usize>,
-    go_on: oneshot::Sender<()>,
+    resume: oneshot::Sender<()>,
 }
 
 impl Invocations {
@@ -37,9 +37,9 @@ impl Invocations {
 
     /// Registers a stalled request, and returns the channel that tells it to continue.
     pub(super) fn stall(&mut self, is_supervised: bool) -> oneshot::Receiver<()> {
-        let (go_on, signal) = oneshot::channel();
+        let (resume, signal) = oneshot::channel();
         let invocation = if is_supervised { self.running } else { None };
-        self.stalled.push_back(Stall { invocation, go_on });
+        self.stalled.push_back(Stall { invocation, resume });
         if std::mem::take(&mut self.is_resumed_early) {
             self.resume_first();
         }
@@ -47,12 +47,12 @@ impl Invocations {
     }
 
     pub(super) fn resume_first(&mut self) {
-        self.stalled.retain(|stall| !stall.go_on.is_closed());
+        self.stalled.retain(|stall| !stall.resume.is_closed());
         let Some(first) = self.stalled.pop_front() else {
             self.is_resumed_early = true;
             return;
         };
-        let _ = first.go_on.send(());
+        let _ = first.resume.send(());
         if let Some(invocation) = first.invocation {
             self.resume(invocation);
         }
@@ -61,7 +61,7 @@ impl Invocations {
     /// Lets all stalled requests of this invocation continue.
     pub(super) fn resume(&mut self, invocation: usize) {
         for stall in self.take(invocation) {
-            let _ = stall.go_on.send(());
+            let _ = stall.resume.send(());
         }
         self.resumed.push_back(invocation);
     }

@@ -43,7 +43,7 @@ impl Wire {
         let _ = replied.await;
         // Tokio keeps polling a spawned task after a crash, such as the attempt of an HTTP request.
         // So stop here if the process has been halted.
-        process.goes_on().await;
+        process.may_continue().await;
     }
 
     async fn reply_when_quiet(self) {

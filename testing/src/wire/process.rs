@@ -110,7 +110,7 @@ impl Process {
 
     /// Waits while the process is halted, and returns whether it still exists. In a task of a
     /// crashed invocation, it never returns.
-    pub(super) async fn goes_on(&self) -> bool {
+    pub(super) async fn may_continue(&self) -> bool {
         if task::try_id().is_some_and(|task| self.ended().contains(&task)) {
             std::future::pending::<()>().await;
         }
@@ -128,7 +128,7 @@ impl Process {
 pub(crate) struct Halted(Process);
 
 impl Halted {
-    pub(crate) fn go_on(&self) {
+    pub(crate) fn resume(&self) {
         self.0.state.send_replace(ProcessState::Running);
     }
 }

@@ -46,7 +46,7 @@ impl Clock for ProcessClock {
                 }
             }
             sleep.await;
-            wire.process.goes_on().await;
+            wire.process.may_continue().await;
         })
     }
 
@@ -63,7 +63,7 @@ impl Clock for ProcessClock {
         let process = self.0.process.clone();
         Box::pin(async move {
             timeout.await;
-            process.goes_on().await;
+            process.may_continue().await;
         })
     }
 
@@ -71,7 +71,7 @@ impl Clock for ProcessClock {
         let wire = self.0.clone();
         Box::pin(async move {
             // A waiter of a crashed process must not move the clock.
-            wire.process.goes_on().await && wire.clock.__pause_for_claim(limit, end).await
+            wire.process.may_continue().await && wire.clock.__pause_for_claim(limit, end).await
         })
     }
 }

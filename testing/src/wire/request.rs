@@ -129,8 +129,8 @@ impl Sent {
             .collect()
     }
 
-    /// Returns a text by which a case checks that its fault hit the planned request. It is the kind
-    /// of the request, or for the handler's own request, its operation and tables.
+    /// Returns a string by which a case checks that its fault hit the planned request. It is the
+    /// kind of the request, or for the handler's own request, its operation and tables.
     pub(crate) fn target(&self) -> String {
         if self.is_own() {
             format!("{} {:?}", self.operation, self.all_tables())

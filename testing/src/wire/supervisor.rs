@@ -186,7 +186,7 @@ impl Wire {
         if self.has_crashed_at_a_call() {
             self.process.gone().await;
         }
-        self.process.goes_on().await && !self.state().supervision.is_down
+        self.process.may_continue().await && !self.state().supervision.is_down
     }
 
     /// Waits until the earlier requests are answered, and returns the lock that holds back later
@@ -227,9 +227,9 @@ impl Wire {
 
     pub(super) async fn stall(&self) {
         let is_supervised = self.is_supervised();
-        let go_on = self.state().invocations.stall(is_supervised);
+        let resumed = self.state().invocations.stall(is_supervised);
         self.stop(Stop::Stalled);
-        if go_on.await.is_err() {
+        if resumed.await.is_err() {
             std::future::pending::<()>().await;
         }
     }

@@ -182,7 +182,7 @@ async fn two_stops_in_one_batch_leave_no_crash_for_the_next_delivery() -> Result
 }
 
 #[tokio::test]
-async fn a_spawned_attempt_never_goes_on_after_a_crash_or_stall() -> Result<(), TestError> {
+async fn a_spawned_attempt_never_continues_after_a_crash_or_stall() -> Result<(), TestError> {
     for fault in [Fault::CrashBefore, Fault::Stall] {
         let lab = shop().await?;
         let inner = lab.clone();

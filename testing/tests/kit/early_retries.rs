@@ -49,7 +49,7 @@ async fn on_an_event(cases: EveryFault, between: Between) -> Result<Cases, TestE
 
 #[tokio::test]
 #[ignore = "long: `.ci/run sizes` runs it"]
-async fn events_and_fifo_messages_come_back_early_after_each_kind_of_failure()
+async fn events_and_fifo_messages_are_redelivered_early_after_each_kind_of_failure()
 -> Result<(), TestError> {
     for (between, words) in [
         (Between::Read, "is denied, and the retry comes"),
@@ -79,7 +79,7 @@ async fn events_and_fifo_messages_come_back_early_after_each_kind_of_failure()
 }
 
 #[tokio::test]
-async fn an_event_without_a_claim_comes_back_at_once_after_a_crash_at_a_call()
+async fn an_event_without_a_claim_is_redelivered_at_once_after_a_crash_at_a_call()
 -> Result<(), TestError> {
     // The mark expires before the invocation's time is over.
     let lab = Sandbox::builder()

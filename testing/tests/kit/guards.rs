@@ -1,5 +1,5 @@
-//! Functions whose failed conditions end in another way than a retry: a stream goes on without its
-//! record, or the first transaction is committed after its alternative.
+//! Functions whose failed conditions end in another way than a retry: a stream continues without
+//! its record, or the first transaction is committed after its alternative.
 
 use lambda_idempotency::stream::KinesisRecord;
 use lambda_idempotency::{Message, Transaction, Update};

@@ -169,7 +169,7 @@ fn sequence_numbers_rise_in_the_order_of_sending() {
 }
 
 #[tokio::test]
-async fn a_dead_letter_comes_back_to_its_queue_under_a_new_id() -> Result<(), TestError> {
+async fn a_dead_letter_returns_to_its_queue_under_a_new_id() -> Result<(), TestError> {
     let lab = shop().await?;
     let service = wire(&lab, fulfill)?;
     let mut queue = Queue::new().max_receive_count(1);

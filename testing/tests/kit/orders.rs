@@ -248,7 +248,7 @@ async fn a_run_or_a_statement_that_only_a_recovery_needs_meets_each_fault() -> R
 
 #[tokio::test]
 #[ignore = "long: `.ci/run sizes` runs it"]
-async fn a_fifo_message_comes_back_under_the_ids_of_a_redrive() -> Result<(), TestError> {
+async fn a_fifo_message_returns_under_the_ids_of_a_redrive() -> Result<(), TestError> {
     let keys: [fn(&Delivery) -> Option<&str>; 2] = [Delivery::message_id, |one| {
         one.system_attribute("MessageDeduplicationId")
     }];

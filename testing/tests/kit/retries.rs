@@ -15,7 +15,7 @@ use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, first, fulfill, left, one_is_shipped, order, shop, wire};
 
 /// Checks the records of the second delivery, after the first has listed this one as failed.
-async fn comes_back(
+async fn expect_redelivery(
     event: impl Fn(&[u32]) -> Value,
     name: Value,
     rest: &[u32],
@@ -52,14 +52,14 @@ async fn comes_back(
 }
 
 #[tokio::test]
-async fn only_the_failed_records_of_an_event_come_back() -> Result<(), TestError> {
+async fn only_the_failed_records_of_an_event_are_redelivered() -> Result<(), TestError> {
     let each = |ids: &[u32], record: fn(&u32) -> Value| ids.iter().map(record).collect::<Value>();
     let pipe = |ids: &[u32]| each(ids, |id| json!({ "messageId": id.to_string() }));
-    comes_back(pipe, json!("2"), &[2]).await?;
-    comes_back(pipe, json!("unknown"), &[1, 2, 3]).await?;
-    comes_back(|ids| json!({ "Records": pipe(ids) }), json!("2"), &[2]).await?;
+    expect_redelivery(pipe, json!("2"), &[2]).await?;
+    expect_redelivery(pipe, json!("unknown"), &[1, 2, 3]).await?;
+    expect_redelivery(|ids| json!({ "Records": pipe(ids) }), json!("2"), &[2]).await?;
     let kinesis = |id: &u32| json!({ "kinesis": { "sequenceNumber": id.to_string() } });
-    comes_back(
+    expect_redelivery(
         |ids| json!({ "Records": each(ids, kinesis) }),
         json!("2"),
         &[2, 3],
@@ -67,7 +67,7 @@ async fn only_the_failed_records_of_an_event_come_back() -> Result<(), TestError
     .await?;
     let kafka = |id: &u32| json!({ "topic": "t", "partition": 0, "offset": id });
     let topic = |ids: &[u32]| json!({ "records": { "t-0": each(ids, kafka) } });
-    comes_back(topic, json!({ "partition": "t-0", "offset": 2 }), &[2]).await
+    expect_redelivery(topic, json!({ "partition": "t-0", "offset": 2 }), &[2]).await
 }
 
 #[tokio::test]

@@ -220,7 +220,7 @@ fn a_table_tells_what_changed() {
 }
 
 #[test]
-fn a_topic_delivers_its_partitions_and_goes_on_at_an_offset() {
+fn a_topic_delivers_its_partitions_and_continues_at_an_offset() {
     let mut stream = Stream::kafka("orders", &ManualClock::new()).partial_responses();
     let first = stream.put("o-1", &"paid");
     let second = stream.delete("o-1");

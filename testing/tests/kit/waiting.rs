@@ -21,10 +21,10 @@ struct Script {
     /// The function's timeout in seconds.
     timeout: AtomicU32,
     failures: AtomicU32,
-    /// The number of runs that wait for `go_on`.
+    /// The number of runs that wait for `proceed`.
     holds: AtomicU32,
     is_held: Notify,
-    go_on: Notify,
+    proceed: Notify,
     runs: Mutex<Vec<SystemTime>>,
 }
 
@@ -51,7 +51,7 @@ async fn count(lab: Sandbox) -> Result<Transaction, HandlerError> {
     script.runs.lock().unwrap().push(lab.now());
     if take(&script.holds) {
         script.is_held.notify_one();
-        script.go_on.notified().await;
+        script.proceed.notified().await;
     }
     if take(&script.failures) {
         return Err("later".into());
@@ -211,7 +211,7 @@ async fn a_copy_ends_as_soon_as_the_running_attempt_has() -> Result<(), TestErro
                     tokio::task::yield_now().await;
                 }
                 lab.wire().settled().await;
-                script.go_on.notify_one();
+                script.proceed.notify_one();
             };
             tokio::join!(invoke(&lab, &service, "sns"), let_go).0
         };
@@ -234,7 +234,7 @@ async fn a_copy_does_not_move_the_clock_while_the_test_holds_an_attempt_up() -> 
     let copy = async {
         script.is_held.notified().await;
         let ended = invoke(&lab, &service, "sns").await;
-        script.go_on.notify_one();
+        script.proceed.notify_one();
         ended
     };
     let (first, copy) = tokio::join!(invoke(&lab, &service, "sns"), copy);

@@ -28,7 +28,7 @@ pub(super) fn flow(value: &Value) -> String {
     }
 }
 
-/// Writes a text, in quotes unless it is a name that YAML 1.1 reads as a text.
+/// Writes a string, in quotes unless it is a name that YAML 1.1 reads as a string.
 fn scalar(text: &str) -> String {
     let is_name = text.starts_with(|c: char| c.is_ascii_alphabetic())
         && text.ends_with(|c: char| c.is_ascii_alphanumeric())

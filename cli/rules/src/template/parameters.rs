@@ -183,7 +183,7 @@ pub(super) fn open_loops(root: &Value, settings: &Settings) -> Vec<(String, Unre
     found
 }
 
-/// Returns the texts with which conditions compare parameters.
+/// Returns the strings with which conditions compare parameters.
 fn compared(root: &Value) -> Vec<(&str, String)> {
     let mut found = Vec::new();
     walk(&root["Conditions"], &mut |function, sides| {

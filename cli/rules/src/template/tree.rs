@@ -1,4 +1,4 @@
-//! Looks into a parsed template: its texts, truth values, lists, maps and intrinsic functions.
+//! Looks into a parsed template: its strings, truth values, lists, maps and intrinsic functions.
 
 use serde_json::Value;
 
@@ -11,17 +11,17 @@ pub(super) fn to_text(value: &Value) -> String {
     }
 }
 
-/// Returns whether a text is a spelling of `true` in YAML 1.1.
+/// Returns whether a string is a spelling of `true` in YAML 1.1.
 pub(super) fn is_yes(text: &str) -> bool {
     matches!(&*text.to_ascii_lowercase(), "true" | "yes" | "on")
 }
 
-/// Returns whether a text is a spelling of `false` in YAML 1.1.
+/// Returns whether a string is a spelling of `false` in YAML 1.1.
 pub(super) fn is_no(text: &str) -> bool {
     matches!(&*text.to_ascii_lowercase(), "false" | "no" | "off")
 }
 
-/// Returns whether two texts spell the same truth value in YAML 1.1.
+/// Returns whether two strings spell the same truth value in YAML 1.1.
 pub(super) fn is_same_truth(left: &str, right: &str) -> bool {
     (is_yes(left) && is_yes(right)) || (is_no(left) && is_no(right))
 }

@@ -50,7 +50,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Value, String> {
     read(&text).map_err(|fault| fault.text)
 }
 
-/// Returns ever longer beginnings of a text that has many brackets, and none of a usual template.
+/// Returns ever longer prefixes of a document that has many brackets, and none of a usual template.
 ///
 /// For each token, libyaml takes a step for each open bracket, and the limit on nesting is applied
 /// only after it has read everything. So 100,000 levels would take a minute, unless a beginning
@@ -69,7 +69,7 @@ fn beginnings(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// The reason why a text is rejected, and the byte at which the parser has stopped.
+/// The reason why a document is rejected, and the byte at which the parser has stopped.
 #[derive(PartialEq)]
 struct Fault {
     text: String,

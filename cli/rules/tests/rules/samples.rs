@@ -198,7 +198,7 @@ fn what_aws_takes_for_the_same_is_no_problem() {
             "ManagedPolicyArns: []",
         ),
         ("- dynamodb:PutItem # claim", "- DynamoDB:putItem"),
-        // A value in a text, and a block under a condition.
+        // A value in a string, and a block under a condition.
         (
             "Queue: !GetAtt Queue.Arn\n",
             "Queue: !Sub \"${Queue.Arn}\"\n",

@@ -34,7 +34,7 @@ impl Scene {
             .expect(0, &["o-2: may call again", "o-3: may call again"]);
     }
 
-    /// Delivers a sale from a stream once, and returns whether its shard may go on.
+    /// Delivers a sale from a stream once, and returns whether its shard may continue.
     async fn stream(&self, id: &str) -> bool {
         let shop = self.shop();
         let handler = move |sale: Message<String, KinesisRecord>| {

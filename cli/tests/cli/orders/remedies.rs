@@ -377,7 +377,7 @@ async fn a_lost_message_whose_key_is_its_id_is_declined_and_refunded() {
 }
 
 #[tokio::test]
-async fn a_request_that_comes_back_is_paid_or_refunded_but_never_both() {
+async fn a_retried_request_is_paid_or_refunded_but_never_both() {
     for (retries_first, code, counts) in [
         (false, 0, sold(0, &["declined"])),
         (true, 1, sold(1, &["confirmed"])),

@@ -237,7 +237,7 @@ async fn notes_that_cannot_be_read_give_exit_code_3_although_the_work_is_done() 
 }
 
 #[tokio::test]
-async fn an_expired_reservation_gets_a_warning_because_its_order_cannot_go_on() {
+async fn an_expired_reservation_gets_a_warning_because_its_order_cannot_continue() {
     let scene = Scene::start(
         Rules::CannotSearch,
         &[Fate::LosesItsAnswer, Fate::NeverArrives],

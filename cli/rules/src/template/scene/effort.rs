@@ -1,5 +1,5 @@
 //! Limits the evaluation of one expression. Conditions and names refer to each other, so even a flat
-//! template can hold a chain that overflows the stack, or a text that doubles with each link.
+//! template can hold a chain that overflows the stack, or a string that doubles with each link.
 
 use std::cell::Cell;
 

@@ -200,7 +200,7 @@ impl<'a> Scene<'a> {
             .clone()
     }
 
-    /// Compares texts. If one is unknown, each answer gets its scene.
+    /// Compares strings. If one is unknown, each answer gets its scene.
     fn equals(&self, left: &str, right: &str) -> bool {
         let (unknown, text) = match (self.known(left), self.known(right)) {
             _ if left == right => return true,

@@ -1,6 +1,6 @@
-//! Placeholders for the parts of a text that only a deployment knows, such as the Region.
+//! Placeholders for the parts of a string that only a deployment knows, such as the Region.
 //!
-//! Each placeholder is one character from a private use plane of Unicode. A text that contains
+//! Each placeholder is one character from a private use plane of Unicode. A string that contains
 //! placeholders can therefore be joined, split and compared like any other.
 
 use wildmatch::WildMatch;
@@ -10,7 +10,7 @@ use crate::model::{Read, Unread, all};
 
 const FIRST: u32 = 0xF_0000;
 
-/// A part of a text, and the reason why it is not known.
+/// A part of a string, and the reason why it is not known.
 #[derive(Clone)]
 pub(super) struct Unknown {
     origin: Origin,
@@ -78,8 +78,8 @@ impl Scene<'_> {
         self.placeholder(Origin::Outside, &why.0, name, || why.0.clone())
     }
 
-    /// Returns whether a text has a placeholder of [`unreadable`](Self::unreadable). Two such texts
-    /// can be equal although their values differ.
+    /// Returns whether a string has a placeholder of [`unreadable`](Self::unreadable). Two such
+    /// strings can be equal although their values differ.
     pub(crate) fn has_unreadable(&self, text: &str) -> bool {
         let mut parts = text.chars().filter_map(|c| self.behind(c));
         parts.any(|unknown| unknown.id == unknown.why)
@@ -96,8 +96,8 @@ impl Scene<'_> {
             .any(|unknown| unknown.origin == origin)
     }
 
-    /// Fails if a text contains a placeholder. If it has several, the error names one that the user
-    /// can't supply, such as an import, because that would remain after they have passed the
+    /// Fails if a string contains a placeholder. If it has several, the error names one that the
+    /// user can't supply, such as an import, because that would remain after they have passed the
     /// partition, the Region and the account.
     pub(crate) fn known(&self, text: &str) -> Read<()> {
         text.chars()
@@ -106,7 +106,7 @@ impl Scene<'_> {
             .map_or(Ok(()), |unknown| Err(Unread(unknown.why)))
     }
 
-    /// Returns a text with readable names in place of its placeholders.
+    /// Returns a string with readable names in place of its placeholders.
     pub(crate) fn shown(&self, text: &str) -> String {
         let show = |character: char| match self.behind(character) {
             Some(unknown) if text.len() == character.len_utf8() => unknown.name,

@@ -1,4 +1,4 @@
-//! Numbers, flags, texts and lists at a path within a value.
+//! Numbers, flags, strings and lists at a path within a value.
 
 use serde_json::Value;
 
@@ -31,7 +31,7 @@ impl Scene<'_> {
                 Some(member) => Ok(self.written_at(member, rest)),
                 None => self.is_whole(map).map(|()| Value::Null),
             },
-            // A policy may be written as a text of JSON.
+            // A policy may be written as a JSON string.
             other => {
                 let text = self.spell(other);
                 match serde_json::from_str(&text) {
@@ -64,7 +64,7 @@ impl Scene<'_> {
         Ok(members(&block).next().is_some())
     }
 
-    /// Returns a text, or `None` where there is none.
+    /// Returns a string, or `None` where there is none.
     pub(crate) fn text(&self, value: &Value, path: &[&str]) -> Read<Option<String>> {
         let text = self.spell_at(value, path);
         self.known(&text)?;
@@ -138,7 +138,7 @@ impl Scene<'_> {
         self.spell(&self.at(value, path))
     }
 
-    /// Returns the texts of a list, with their unknown parts.
+    /// Returns the strings of a list, with their unknown parts.
     pub(crate) fn spell_all(&self, list: &Value) -> Vec<String> {
         self.list(list, &[])
             .iter()
