@@ -77,11 +77,12 @@ pub(crate) fn handler_timed_out(
         format!("{text}. It had {had:.1?}: {advice}. More: docs/outcomes.md#deadline")
     };
     let mut error = Error::new(ErrorKind::Deadline, text);
-    if !ended.being_saved.is_empty() {
+    let being_saved = ended.being_saved();
+    if !being_saved.is_empty() {
         error = error.with_note(&format!(
             "the result of {} was still on its way to DynamoDB, so first check whether the \
              idempotency table is throttled",
-            StepName::list(&ended.being_saved)
+            StepName::list(&being_saved)
         ));
     }
     error

@@ -47,7 +47,7 @@ impl Driver<'_> {
             return self.give_up(errors::no_time_to_handle());
         }
         let (outcome, open_steps) = self.await_handler(handler).await;
-        let ended = Ended::read(&self.steps.context, open_steps);
+        let ended = Ended::new(&self.steps.context, open_steps);
         let now = self.now();
         let took = elapsed(started, now);
         self.stats.handler_duration = Some(took);

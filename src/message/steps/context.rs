@@ -223,13 +223,6 @@ impl StepContext {
         texts.map(run_step).collect()
     }
 
-    /// Returns whether the handler may have called another service, directly or in a `run`, or the
-    /// record holds the result of a step.
-    pub(super) fn has_called(&self) -> bool {
-        self.with_state(|state| state.has_awaited_step || state.has_call_outside_steps())
-            || self.has_result()
-    }
-
     /// Returns whether this attempt continues or replaces the record of an earlier attempt, which
     /// may have called other services. This is `false` if steps are not saved in a record.
     pub(super) fn follows_another(&self) -> bool {

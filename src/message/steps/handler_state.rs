@@ -51,6 +51,11 @@ impl HandlerState {
         self.run_failure().is_some_and(RunFailure::forbids_commit)
     }
 
+    /// Returns whether the handler may have called another service, directly or in a `run`.
+    pub(super) fn has_called(&self) -> bool {
+        self.has_awaited_step || self.has_call_outside_steps()
+    }
+
     /// Returns whether the handler may have had an effect that its own steps do not show: with a
     /// downstream key, or in a `run`.
     pub(super) fn has_call_outside_steps(&self) -> bool {

@@ -37,10 +37,12 @@ pub(crate) struct StepSummary {
 impl StepSummary {
     pub(crate) fn read(context: &StepContext) -> Self {
         let no_result = without_result(context);
-        let done = context.done_steps().into_iter();
-        let (skipped, done) = done.partition(StepName::is_from_earlier_attempt);
+        let done = context.done_steps();
+        let has_result = !done.is_empty();
+        let (skipped, done) = done
+            .into_iter()
+            .partition(StepName::is_from_earlier_attempt);
         let in_unreached_runs = context.unreached_run_steps();
-        let has_called = context.has_called();
         context.with_state(|state| Self {
             done,
             skipped,
@@ -48,7 +50,7 @@ impl StepSummary {
             in_unreached_runs,
             hides_names: !context.shows_names,
             other_calls: state.has_call_outside_steps(),
-            has_called,
+            has_called: has_result || state.has_called(),
             has_failed_run: state.run_failure().is_some(),
             has_overdue_step: state.overdue.is_some(),
         })

@@ -463,7 +463,7 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
             return outcome;
         };
         // Open steps alone do not decide whether the record is parked, so they are left out here.
-        let ended = Ended::read(&step_context, Vec::new());
+        let ended = Ended::new(&step_context, Vec::new());
         parking.note_calls(&ended);
         match outcome {
             Err(WorkError::Handler(error))
@@ -474,7 +474,7 @@ impl<B: Send + 'static, S: Source> Adapter for StreamAdapter<B, S> {
                 // earlier delivery, the record is parked anyway, so that it does not block its
                 // shard. An attempt that has only lost a race does not count (R4).
                 let open = step_context.close();
-                if !open.is_empty() && (is_rerun || !ended.follows_another) {
+                if !open.is_empty() && (is_rerun || !ended.follows_another()) {
                     return Err(WorkError::Handler(error));
                 }
                 Ok(parking.park(engine::handler_failed(error, &ended), &step_context))

@@ -128,14 +128,14 @@ impl ParkingContext {
 
     /// Returns the transaction that writes the record to the parking table, with `error` as the
     /// reason.
-    pub(super) fn park(&self, error: Error, step_context: &StepContext) -> Prepared {
+    pub(super) fn park(&self, error: Error, step_context: &Arc<StepContext>) -> Prepared {
         let summary = StepSummary::read(step_context);
         self.park_for(engine::with_summary(error, &summary), step_context)
     }
 
     /// Like `park`, for an error that already lists the handler's calls.
-    fn park_for(&self, error: Error, step_context: &StepContext) -> Prepared {
-        let has_called_others = Ended::read(step_context, Vec::new()).may_have_called()
+    fn park_for(&self, error: Error, step_context: &Arc<StepContext>) -> Prepared {
+        let has_called_others = Ended::new(step_context, Vec::new()).may_have_called()
             || self.has_called_others.load(Ordering::Relaxed);
         let marked = |puts| self.write_set(puts, has_called_others);
         match &self.key {
