@@ -1,8 +1,8 @@
-//! The programs of `docs/keys.md`.
+//! The programs of `docs/keys.md` and `docs/envelopes.md`.
 
 use lambda_idempotency::{
-    Envelope, Error, HandlerError, Idempotency, IdempotencyBuilder, Key, Message, MissingKey,
-    Outcome, Reason, SqsService, Transaction, Update,
+    Delivery, Envelope, Error, HandlerError, Idempotency, IdempotencyBuilder, Key, Message,
+    MissingKey, Outcome, Reason, SqsService, Transaction, Update,
 };
 use lambda_idempotency_testing::{Gap, Queue, Request, Sandbox, SqsMessage, TestError, sqs};
 use serde_json::{Value, json};
@@ -321,6 +321,77 @@ async fn the_subject_and_the_topic_of_sns_are_not_compared() -> Result<(), TestE
         notification["TopicArn"] = format!("arn:aws:sns:eu-west-1:123456789012:{kind}").into();
         let message = sqs::json(&notification);
         assert_eq!(deliver(&sandbox, &service, message).await.0, outcome);
+    }
+    Ok(())
+}
+
+fn is_s3_test(delivery: &Delivery) -> bool {
+    let body: Value = serde_json::from_str(delivery.body()).unwrap_or_default();
+    body["Service"] == "Amazon S3" && body["Event"] == "s3:TestEvent"
+}
+
+fn s3_test() -> Value {
+    json!({
+        "Service": "Amazon S3",
+        "Event": "s3:TestEvent",
+        "Time": "2026-01-02T03:04:05.678Z",
+        "Bucket": "uploads",
+        "RequestId": "5582815E1AEA5ADF",
+        "HostId": "8cLeGAmw098X5cv4Zkwcmo8vvZa3eH3eKxsPzbB9wrR",
+    })
+}
+
+#[tokio::test]
+async fn without_a_rule_the_test_message_of_s3_fails_or_reaches_the_handler()
+-> Result<(), TestError> {
+    let (sandbox, idempotency) = start().await?;
+    let test = sqs::json(&s3_test());
+    assert_eq!(
+        deliver(&sandbox, &idempotency.sqs(pay), test.clone()).await,
+        (Outcome::Failed, Some(Reason::Decode))
+    );
+    let takes_all = idempotency.sqs(async |_: Message<Value>| Ok(()));
+    let with_key = takes_all
+        .clone()
+        .key(Key::body("/Records/0/s3/object/key")?);
+    for (service, outcome) in [(with_key, Outcome::Failed), (takes_all, Outcome::Completed)] {
+        sandbox.deliver(&service, [&test]).await.assert_all(outcome);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_rule_drops_only_the_test_message_of_s3() -> Result<(), TestError> {
+    use Outcome::{Completed, Failed, Skipped};
+    let (sandbox, idempotency) = start().await?;
+    let service = idempotency.sqs(async |_: Message<Value>| Ok(()));
+    let service = service.envelope(Envelope::Detect).key(Key::message_id());
+    let service = service.skip_if(is_s3_test);
+
+    let upload = |name: String| {
+        let s3 = json!({ "bucket": { "name": "uploads" }, "object": { "key": name } });
+        sqs::json(&json!({ "Records": [{ "eventSource": "aws:s3", "s3": s3 }] }))
+    };
+    for (message, outcome) in [
+        (sqs::json(&s3_test()), Skipped),
+        (upload("s3:TestEvent".to_owned()), Completed),
+        (upload(s3_test().to_string()), Completed),
+        (sqs::json(&json!({ "Event": "s3:TestEvent" })), Completed),
+        (sqs::json(&json!({ "Service": "Amazon S3" })), Completed),
+        (sqs::json(&json!({ "quoted": s3_test() })), Completed),
+        (sqs::json(&json!([s3_test()])), Completed),
+        (sqs::text("s3:TestEvent"), Failed),
+    ] {
+        let through_sns = message
+            .clone()
+            .sns("n-1")
+            .with_id(format!("sns-{}", message.id()));
+        for message in [message, through_sns] {
+            sandbox
+                .deliver(&service, [&message])
+                .await
+                .assert_all(outcome);
+        }
     }
     Ok(())
 }

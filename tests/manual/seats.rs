@@ -1,4 +1,4 @@
-//! The program of "Reserve with a snapshot" in `docs/run.md`.
+//! The program of "Reserve with a snapshot" in `docs/reserve.md`.
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;

@@ -86,6 +86,30 @@ async fn a_retry_gets_the_first_reply_and_an_error_gets_a_problem() -> Result<()
     Ok(())
 }
 
+#[tokio::test]
+async fn each_order_is_saved() -> Result<(), TestError> {
+    let builder = Sandbox::builder().table("orders", ["order_id"]);
+    let sandbox = builder.start().await?;
+    let function = |sandbox: Sandbox| {
+        let idempotency = sandbox.idempotency().consumer("orders-api").build()?;
+        Ok(idempotency.http(accept).scope(Scope::anonymous()))
+    };
+    let orders = ["o-1", "o-2"].map(|id| json!({ "order_id": id, "amount": 4000 }));
+    let post = |key: &str, order: &Value| {
+        let request = http::Request::post("/orders").header("idempotency-key", key);
+        request.body(order.to_string())
+    };
+    let requests = [post("k-1", &orders[0])?, post("k-2", &orders[1])?];
+    let invariant = async |sandbox: Sandbox| {
+        assert_eq!(sandbox.items::<Value>("orders").await?, orders);
+        Ok(())
+    };
+    sandbox
+        .requests_under_every_fault(function, requests, invariant)
+        .await?;
+    Ok(())
+}
+
 /// The key of a request can recur, so this client does not search.
 fn bank(sandbox: &Sandbox) -> Client {
     Bank::of(sandbox).client(Rules::OnlySendsTheKey)

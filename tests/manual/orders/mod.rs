@@ -1,4 +1,4 @@
-//! The programs of `docs/run.md#reserve-charge-confirm`: a copy of the first function of `templates/orders`, and what
+//! The programs of `docs/reserve.md`: a copy of the first function of `templates/orders`, and what
 //! that project's README adds for its dead letters.
 
 mod flows;

@@ -8,7 +8,8 @@ mod mappings;
 mod poison;
 mod replaced_mapping;
 
-use lambda_idempotency::stream::{Change, Changed, DynamoDbRecord, KafkaRecord};
+use lambda_idempotency::stream::{Change, Changed};
+use lambda_idempotency::stream::{DynamoDbRecord, KafkaRecord};
 use lambda_idempotency::stream::{KinesisRecord, StreamService};
 use lambda_idempotency::{Error, HandlerError, IdempotencyBuilder, Message, Transaction, Update};
 use lambda_idempotency_testing::{Sandbox, Stream, TestError};
@@ -160,6 +161,30 @@ async fn the_total_follows_the_table() -> Result<(), TestError> {
     let idempotency = sandbox.idempotency().build()?;
     drain(&sandbox, stream, &idempotency.dynamodb_stream(follow)).await;
     assert_eq!(revenue(&sandbox).await?, 30);
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_change_counts_once_under_every_fault() -> Result<(), TestError> {
+    let sandbox = sandbox().await?;
+    let mut stream = Stream::dynamodb("sales", sandbox.clock()).shards(8);
+    stream.put("s-1", &sale("s-1", 40));
+    stream.put("s-2", &sale("s-2", 5));
+    stream.put("s-1", &sale("s-1", 30));
+    stream.delete("s-2");
+    let function = |sandbox: Sandbox| {
+        let builder = sandbox.idempotency();
+        let idempotency = builder.consumer("totals").build()?;
+        let service = idempotency.dynamodb_stream(follow);
+        Ok(service)
+    };
+    let invariant = async |sandbox: Sandbox| {
+        assert_eq!(revenue(&sandbox).await?, 30);
+        Ok(())
+    };
+    sandbox
+        .stream_under_every_fault(function, &stream, invariant)
+        .await?;
     Ok(())
 }
 
