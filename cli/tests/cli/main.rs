@@ -31,6 +31,8 @@ mod redrive;
 mod seen_work;
 mod sources;
 mod support;
+#[allow(dead_code, reason = "its `main` waits for a reader")]
+mod tutorial;
 mod unfinished;
 mod verdicts;
 
