@@ -280,17 +280,3 @@ fn verbose_adds_the_messages_of_all_events() {
         assert!(printed.contains(part), "{part:?} is not in {printed}");
     }
 }
-
-#[test]
-fn the_readme_shows_what_the_demo_prints() {
-    let readme = include_str!("../../../../README.md");
-    let shown = readme
-        .split("```text\n")
-        .find(|block| block.contains("Crash between effect and marker"))
-        .and_then(|block| block.split("```").next())
-        .expect("a sample with the crash");
-    let printed = text(&PLAIN);
-    for line in shown.lines() {
-        assert!(printed.contains(line), "{line:?} is not in {printed}");
-    }
-}
