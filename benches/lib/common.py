@@ -43,7 +43,6 @@ def rust(name: str, system: str, mode: str) -> System:
 
 def systems() -> list[System]:
     """Returns the systems of the comparison."""
-    node = (shutil.which("node") or "node", str(OUT / "typescript" / "driver.mjs"))
     return [
         *map(library, MODES),
         library(BY_VERSION),
@@ -52,8 +51,13 @@ def systems() -> list[System]:
         by_hand(BY_VERSION),
         by_hand(TEMPLATES),
         powertools_python(),
-        System("powertools-typescript", None, node),
+        powertools_typescript(),
     ]
+
+
+def powertools_typescript() -> System:
+    node = (shutil.which("node") or "node", str(OUT / "typescript" / "driver.mjs"))
+    return System("powertools-typescript", None, node)
 
 
 def powertools_python() -> System:

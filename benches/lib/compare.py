@@ -13,6 +13,7 @@ from common import OUT, check_rows, events, joined, median, progress, rounded
 from processes import Run, Store, System, run
 
 BATCH = 10
+LARGE_BATCH = 100
 LATENCIES_MS = (0, 5)
 FIGURES = ("messages_per_s", "requests_per_message", "write_units_per_message", "cpu_us_per_message", "peak_mb")
 # A file of events takes each system about this long, so that all medians rest on the same time.
@@ -25,30 +26,33 @@ def warm_batches(system: System) -> int:
     return {"powertools-typescript": 30, "powertools-python": 2}.get(system.name, 10)
 
 
-def same_work(store: Store, systems: list[System]) -> dict[System, float]:
+def same_work(store: Store, systems: list[System], batch: int) -> dict[System, float]:
     """Gives all systems the same events, and checks the rows that they leave. Returns the rough
     number of messages per second of each."""
     count = 10
     rates = {}
     for system in systems:
-        result = run(store, system, events(BATCH, count), 5, (count - 5) * BATCH)
-        check_rows(system, result.rows, count * BATCH)
+        result = run(store, system, events(batch, count), 5, (count - 5) * batch)
+        check_rows(system, result.rows, count * batch)
         rates[system] = result.messages_per_s
     progress("all systems leave the right rows")
     return rates
 
 
-def in_turn(store: Store, systems: list[System], latency: int, size: dict) -> dict[System, list[Run]]:
+def in_turn(
+    store: Store, systems: list[System], latency: int, size: dict, batch: int = BATCH
+) -> dict[System, list[Run]]:
     store.tell(f"latency {latency}")
-    rates = same_work(store, systems)
+    rates = same_work(store, systems, batch)
     results = {system: [] for system in systems}
     for number in range(size["rounds"]):
         # Back and forth, so that each system runs before its neighbor as often as after it.
         for system in systems if number % 2 == 0 else reversed(systems):
-            warm = warm_batches(system)
-            batches = max(5, min(2_000, round(rates[system] * size["seconds"] / BATCH)))
-            result = run(store, system, events(BATCH, warm + batches), warm, batches * BATCH)
-            check_rows(system, result.rows, (warm + batches) * BATCH)
+            # A system warms up with the same number of messages, whatever the size of a batch.
+            warm = warm_batches(system) * BATCH // batch
+            batches = max(5, min(2_000, round(rates[system] * size["seconds"] / batch)))
+            result = run(store, system, events(batch, warm + batches), warm, batches * batch)
+            check_rows(system, result.rows, (warm + batches) * batch)
             results[system].append(result)
             rates[system] = result.messages_per_s
             progress(
@@ -56,6 +60,23 @@ def in_turn(store: Store, systems: list[System], latency: int, size: dict) -> di
                 f"{result.messages_per_s:.0f} messages/s"
             )
     return results
+
+
+def batch_sizes(store: Store, size: dict) -> list[dict]:
+    """Compares the default mode with TypeScript on batches that are smaller and larger than our default concurrency."""
+    default = common.library("claim-first")
+    command = (*default.command, "--concurrency", str(LARGE_BATCH))
+    whole_batch = System(common.LIBRARY, f"claim-first, concurrency({LARGE_BATCH})", command)
+    typescript = common.powertools_typescript()
+    rows = []
+    for batch, systems in ((1, [default, typescript]), (LARGE_BATCH, [default, whole_batch, typescript])):
+        direct, delayed = (in_turn(store, systems, latency, size, batch) for latency in LATENCIES_MS)
+        for system in systems:
+            row = {"system": system.name, "mode": system.mode, "batch": batch}
+            row |= common.medians(direct[system], "messages_per_s", "cpu_us_per_message")
+            row["messages_per_s_with_latency"] = common.medians(delayed[system], "messages_per_s")["messages_per_s"]
+            rows.append(row)
+    return rows
 
 
 def cold_starts(store: Store, systems: list[System], size: dict) -> dict[System, float]:
@@ -153,6 +174,7 @@ def main() -> None:
                 )
         more = about | {
             "rounds": size["rounds"],
+            "batch_sizes": batch_sizes(store, size),
             "duplicates": duplicates(store, systems),
             "memory": memory(store, systems, size),
         }

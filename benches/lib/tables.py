@@ -57,7 +57,14 @@ def comparison(results: list[dict], more: dict) -> str:
         for name, row in duplicate.items()
         if name not in delayed
     ]
-    return "\n\n".join([table(head, rows), "\n".join(notes), memory(more["memory"])])
+    return "\n\n".join([table(head, rows), "\n".join(notes), batch_sizes(more["batch_sizes"]), memory(more["memory"])])
+
+
+def batch_sizes(rows: list[dict]) -> str:
+    names = ("batch", "messages_per_s", "messages_per_s_with_latency", "cpu_us_per_message")
+    lines = [[label(row), *(number(row[name]) for name in names)] for row in rows]
+    head = ["", "batch", "messages/s", "with 5 ms", "CPU µs/message"]
+    return f"Batches of other sizes:\n\n{table(head, lines)}"
 
 
 def memory(rows: list[dict]) -> str:
