@@ -36,14 +36,14 @@ pub(crate) const FORGET: &str = "\
 Read `lambda-idempotency explain forget` first: without its record, a message repeats its work.";
 
 pub(crate) const RESOLVE: &str = "\
-The handler trusts what you store, so first read docs/operating.md#finish-a-stuck-order";
+The handler trusts what you store, so first read docs/charges.md#finish-a-stuck-order";
 
 pub(crate) const LETTERS: &str = "\
 Never delete the body that has made a call. On a FIFO queue, only the first messages of each group
 can be reached. More: docs/operating.md#print-or-delete-dead-letters";
 
 pub(crate) const RECONCILE: &str = "\
-A missing row can cause a double charge. First read docs/operating.md#finish-many-orders-at-once";
+A missing row can cause a double charge. First read docs/charges.md#finish-many-orders-at-once";
 
 pub(crate) const TO_STORE: &str = "To store results, which needs the amounts in the DLQ messages";
 

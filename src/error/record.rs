@@ -230,7 +230,7 @@ impl fmt::Display for ForeignSteps {
                 "the parked record may have called other services for a different payload, so \
                  nothing was written. Pass the `payload` of the parked item unchanged, or pass \
                  `&()` if your correction does not change the arguments of those calls. More: \
-                 docs/outcomes.md#the-key-belongs-to-a-parked-stream-record",
+                 docs/parking.md#if-you-need-to-correct-the-payload",
             ),
             #[cfg(feature = "event")]
             Self::DetailType => write!(

@@ -23,7 +23,7 @@ use crate::protocol::fingerprint::Wrapper;
 ///
 /// A key from the body does not cover the removed envelope. Of two events with the same key and a
 /// different `detail-type`, the second fails as `payload_mismatch`. The manual has more in
-/// `docs/keys.md`.
+/// `docs/envelopes.md`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Envelope {
@@ -82,7 +82,7 @@ impl Envelope {
                  SNS or EventBridge has a new SQS message id, and would take effect again. Pass the \
                  producer's id to `key`, as in `Key::body(\"/payment_id\")`.{envelope_advice} Pass \
                  `Key::message_id()` if the function is already deployed, or receives from an \
-                 outbox. More: docs/keys.md#messages-from-sns-and-eventbridge"
+                 outbox. More: docs/envelopes.md#remove-the-envelope"
             ),
         ))
     }
@@ -250,7 +250,7 @@ impl<'a> Notification<'a> {
                     "the body is the `{kind}` of an SNS topic that does not deliver to this queue. Find \
                      this message in the queue or its dead-letter queue, open its `SubscribeURL` if you \
                      want to subscribe to its `TopicArn`, and then delete it. \
-                     More: docs/keys.md#messages-from-sns-and-eventbridge"
+                     More: docs/envelopes.md#remove-the-envelope"
                 )))
             }
             kind => Ok(kind == "Notification"),

@@ -15,7 +15,7 @@ impl Prepared {
         };
         Err(TransactionError::new(format!(
             "`Claim::ByVersion` keeps no record, so {fault}. \
-             More: docs/by-version.md#which-transactions-are-allowed"
+             More: docs/by-version.md"
         )))
     }
 

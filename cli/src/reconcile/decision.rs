@@ -195,7 +195,7 @@ impl Evidence<'_> {
         match amounts.iter().find(|amount| **amount != Some(charged)) {
             None => Ok(Action::Store(result)),
             Some(Some(_)) => {
-                Err("it is paid, but a dead-lettered message has a different amount than its row. If the order was corrected, follow docs/operating.md#a-body-was-corrected-after-a-call".to_owned())
+                Err("it is paid, but a dead-lettered message has a different amount than its row. If the order was corrected, follow docs/charges.md#a-body-was-corrected-after-a-call".to_owned())
             }
             Some(None) => {
                 Err("it is paid, but a dead-lettered message has no JSON integer at --amount".to_owned())

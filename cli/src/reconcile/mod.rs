@@ -119,7 +119,7 @@ pub(crate) async fn reconcile(arguments: Reconcile) -> Result<Exit, Failure> {
 
 fn reject(why: &str) -> Exit {
     tell(&format!(
-        "nothing was changed: {why}. More: docs/operating.md#finish-many-orders-at-once"
+        "nothing was changed: {why}. More: docs/charges.md#finish-many-orders-at-once"
     ));
     Exit::Wrong
 }

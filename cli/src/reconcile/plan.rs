@@ -80,7 +80,7 @@ impl<'a> Plan<'a> {
                 Action::Store(result) => format!(": {result}"),
                 Action::ByHand(reason) => format!(": {reason} ({})", what_to_look_up(entry)),
                 Action::PaidTwice(ids) => format!(
-                    ": of {}, refund each charge that the order does not use. More: docs/operating.md#if-it-is-too-late",
+                    ": of {}, refund each charge that the order does not use. More: docs/charges.md#if-it-is-too-late",
                     list(ids)
                 ),
                 Action::CallAgain | Action::Ready => String::new(),

@@ -16,7 +16,7 @@ const UNDO_LAST: &str = "note these keys, because their records will no longer s
     runs the step, it calls again with the same downstream key, so undo a call only when its message is completed \
     without it. To correct a result, use `resolve --replace` instead, and to repeat a call that has no result, \
     `resolve --call-again`. \
-    More: docs/steps.md#if-a-message-is-stuck-on-a-step";
+    More: docs/charges.md#a-message-is-stuck-on-a-step";
 
 /// Removes the named steps from each record, after a question.
 pub(crate) async fn forget_steps(arguments: Forget) -> Result<Exit, Failure> {

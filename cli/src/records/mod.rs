@@ -71,9 +71,9 @@ const LABEL: &str = "%label#";
 /// The caveat for the steps of a record that is not completed.
 const UNLISTED: &str = "a call outside of a step is not listed, and may have taken effect";
 /// The part of the runbook that says what to do about the steps of an unfinished record.
-pub(crate) const PROCEDURE: &str = "docs/operating.md#finish-a-stuck-order";
+pub(crate) const PROCEDURE: &str = "docs/charges.md#finish-a-stuck-order";
 /// The part of the runbook for a message whose record is completed or has expired.
-const TOO_LATE: &str = "docs/operating.md#if-it-is-too-late";
+const TOO_LATE: &str = "docs/charges.md#if-it-is-too-late";
 
 /// Returns the record ids of keys. With a consumer, the library derives them as in the function.
 async fn record_ids(

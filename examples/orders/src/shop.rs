@@ -1,4 +1,4 @@
-//! The first function: reserves, charges, confirms, and tells the warehouse. `docs/run.md#reserve-charge-confirm` explains the flow.
+//! The first function: reserves, charges, confirms, and tells the warehouse. `docs/reserve.md` explains the flow.
 
 use lambda_idempotency::{
     Claim, Error, Handler, HandlerError, Idempotency, IdempotencyBuilder, Key, Message, SqsService,

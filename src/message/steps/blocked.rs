@@ -178,7 +178,7 @@ impl fmt::Display for Blocked {
                 "the handler has not reached {}, which an earlier attempt has begun. Every attempt \
                  must {}, so correct the handler. If the message is still stuck, follow the \
                  manual, and undo no call before the message is completed. More: \
-                 docs/steps.md#if-a-message-is-stuck-on-a-step",
+                 docs/charges.md#a-message-is-stuck-on-a-step",
                 StepName::list(steps),
                 if steps.iter().any(|step| step.is_from_nested_run) {
                     "repeat that `run` call, with the same key"

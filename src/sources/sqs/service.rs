@@ -306,7 +306,7 @@ impl<B> SqsService<B> {
     ///
     /// With an envelope, you must choose a [`key`](Self::key), unless you use
     /// [`Claim::ByVersion`](crate::Claim::ByVersion). See
-    /// `docs/keys.md#messages-from-sns-and-eventbridge`.
+    /// `docs/envelopes.md#remove-the-envelope`.
     #[must_use]
     pub fn envelope(mut self, envelope: Envelope) -> Self {
         self.processor.adapter.envelope = envelope;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use lambda_idempotency::HandlerError;
 use serde::{Deserialize, Serialize};
 
-const RUNBOOK: &str = "Follow docs/operating.md#finish-a-stuck-order of lambda-idempotency";
+const RUNBOOK: &str = "Follow docs/charges.md#finish-a-stuck-order of lambda-idempotency";
 
 /// The two requests that your client sends. Give each a timeout.
 pub trait Provider: Send + Sync + 'static {

@@ -16,7 +16,7 @@ pub enum Way {
     /// `increment`, with `Claim::AtCommit`, `concurrency(100)` and `group`.
     Sum,
     /// A snapshot in a `run` whose error the handler passes on, and then a step that takes
-    /// `handler_time`, as in `docs/run.md#reserve-charge-confirm`.
+    /// `handler_time`, as in `docs/reserve.md`.
     Reserve,
     /// A snapshot in a `run` that its caller retries, as in `docs/run.md`. With a batch of one
     /// message, the handler stands for a caller that gets no rerun.

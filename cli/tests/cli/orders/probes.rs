@@ -108,7 +108,6 @@ impl Scene {
 /// Returns the runbook's first block after these words.
 pub(super) fn block(words: &str) -> String {
     let read = |page: &str| std::fs::read_to_string(format!("{REPOSITORY}/docs/{page}")).unwrap();
-    // `charges.md` comes first, because `operating.md` repeats some of its headings as stubs.
     let runbook = [read("charges.md"), read("operating.md")].concat();
     let (_, rest) = runbook.split_once(words).unwrap();
     let block = rest.split("```").nth(1).unwrap().trim_start_matches("sh");
