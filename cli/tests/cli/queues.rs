@@ -137,7 +137,7 @@ impl Queues {
                         .as_array()
                         .unwrap()
                         .iter()
-                        .any(|one| one["MessageBody"] == self.rejected) =>
+                        .any(|entry| entry["MessageBody"] == self.rejected) =>
             {
                 return error("InvalidParameterValue", "no");
             }

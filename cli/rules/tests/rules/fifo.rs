@@ -85,7 +85,7 @@ fn in_an_unknown_mode_only_what_neither_mode_accepts_fails() {
         ("event/MaximumBatchingWindowInSeconds", true),
     ] {
         let report = stack.with(change).report();
-        let is_unchecked = |code| report.unchecked.iter().any(|one| one.code == code);
+        let is_unchecked = |code| report.unchecked.iter().any(|rule| rule.code == code);
         assert_eq!(codes(&report).contains(&"LI003"), fails, "{report:?}");
         assert_eq!(is_unchecked("LI003"), !fails, "{report:?}");
         assert!(fails || is_unchecked("LI002"), "{report:?}");

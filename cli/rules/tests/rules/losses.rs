@@ -156,7 +156,7 @@ fn the_readers_of_one_queue_have_the_same_table_of_records() {
     ]);
 
     let both = Stack::good().with(other).with(shared_role);
-    let is_unchecked = |report: Report| report.unchecked.iter().any(|one| one.code == "LI035");
+    let is_unchecked = |report: Report| report.unchecked.iter().any(|rule| rule.code == "LI035");
     let rust = both.with("node/Runtime: provided.al2023");
     assert!(!is_unchecked(rust.report()));
     let stages = "parameters/R: { Type: String, AllowedValues: [provided.al2023, python3.13] }";

@@ -530,8 +530,8 @@ fn a_shared_role_does_not_vouch_for_a_reader_in_another_language() {
 
 #[test]
 fn a_reader_of_dead_letters_has_to_take_all_and_list_its_failures() {
-    let is_unchecked = |one| {
-        doctor_next_to(one)
+    let is_unchecked = |mapping| {
+        doctor_next_to(mapping)
             .output
             .contains("reads the dead-letter queue")
     };
