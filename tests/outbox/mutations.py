@@ -47,7 +47,7 @@ MUTATIONS = [
         """let mut outcome = outcome;
         let mut row = None;
         if WRONG && let HandlerOutcome::Returned(prepared) = &mut outcome {
-            self.finish_transaction(prepared, ended).unwrap();
+            self.finish_transaction(prepared, now).unwrap();
             row = prepared.row.as_ref().map(|row| serde_json::from_value(serde_json::json!(row)).unwrap());
         }
         if let Some((row, outbox)) = row.zip(crate::OUTBOX.with_borrow(Clone::clone)) {
