@@ -119,8 +119,8 @@ fn end_of_claim(error: &Error) -> Option<SystemTime> {
 }
 
 /// Returns the reply to a request whose attempt has failed. That is the `Reply` that the handler
-/// returned as its error, if the client may get it. Otherwise the error's kind decides the status,
-/// the advice on retrying, and `Retry-After`.
+/// returned as its error, if the client may get it. Otherwise the error's kind and the key's origin
+/// decide the status, the advice on retrying, and `Retry-After`.
 pub(super) fn failed(error: &Error, key: KeyOrigin, now: SystemTime, documentation: &str) -> Reply {
     if let Some(reply) = reply_in(error) {
         return reply;
@@ -194,6 +194,11 @@ pub(super) fn failed(error: &Error, key: KeyOrigin, now: SystemTime, documentati
     };
     let link = status.is_client_error().then_some(documentation);
     let mut reply = problem(status, kind, detail, link);
+    // Some senders of webhooks obey `Retry-After` instead of their own backoff, and count each
+    // attempt. A short wait would use up their retries before the fault has ended.
+    if key != KeyOrigin::DraftHeader {
+        return reply;
+    }
     let wait = match (kind, status) {
         (ErrorKind::InProgress, _) => end_of_claim(error).map_or(MAX_RETRY_AFTER_SECONDS, |end| {
             let rest = left(end, now) + Duration::from_millis(999);

@@ -157,7 +157,8 @@ impl<T> HttpWithoutScope<T> {
 /// If another attempt holds the key, a request gets 409 only if its key comes from the header
 /// `Idempotency-Key`. With a key from anywhere else, it gets 503, because the sender of a webhook
 /// may take each 4xx status as final. It then gets 503 even if its body differs, unless the other
-/// attempt has begun a step. These responses have the code `in_progress`, and a `Retry-After`.
+/// attempt has begun a step. These responses have the code `in_progress`. The crate sends
+/// `Retry-After` only if the key comes from `Idempotency-Key`.
 ///
 /// A 400 in response to a retry does not prove that the first request had no effect, because a
 /// new deployment can reject a body that the old code accepted. Such a retry still gets its stored

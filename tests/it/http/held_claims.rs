@@ -12,15 +12,15 @@ use serde_json::{Value, json};
 
 use super::problem;
 
-type ChooseKey = fn(HttpService<Value>) -> HttpService<Value>;
+pub(super) type ChooseKey = fn(HttpService<Value>) -> HttpService<Value>;
 
 const KEY_AT: ChooseKey = |service| service.key_at("/id").unwrap();
-const OTHER_KEYS: [ChooseKey; 3] = [
+pub(super) const OTHER_KEYS: [ChooseKey; 3] = [
     KEY_AT,
     |service| service.key_by(|_, event| Ok(event["id"].as_str().unwrap().into())),
     |service| service.key_header("webhook-id").unwrap(),
 ];
-const DRAFT_KEYS: [ChooseKey; 2] = [
+pub(super) const DRAFT_KEYS: [ChooseKey; 2] = [
     |service| service,
     |service| service.key_header("Idempotency-Key").unwrap(),
 ];
@@ -28,23 +28,23 @@ const DRAFT_KEYS: [ChooseKey; 2] = [
 /// Outside Lambda, a claim lasts for 30 seconds.
 const PAST_THE_CLAIM: Duration = Duration::from_secs(31);
 
-async fn start() -> Sandbox {
+pub(super) async fn start() -> Sandbox {
     let tables = Sandbox::builder().table("accounts", ["id"]);
     tables.start_embedded().await.unwrap()
 }
 
-fn credit(event: &Value) -> Transaction {
+pub(super) fn credit(event: &Value) -> Transaction {
     let amount = event["amount"].as_i64().unwrap();
     let account = Update::of("accounts").key("id", "a");
     Transaction::new().write(account.increment("balance", amount))
 }
 
-async fn balance(lab: &Sandbox) -> Value {
+pub(super) async fn balance(lab: &Sandbox) -> Value {
     let accounts: Vec<Value> = lab.items("accounts").await.unwrap();
     accounts[0]["balance"].clone()
 }
 
-fn crediting(lab: &Sandbox, claim: Claim, scope: Scope) -> HttpService<Value> {
+pub(super) fn crediting(lab: &Sandbox, claim: Claim, scope: Scope) -> HttpService<Value> {
     let idempotency = lab.idempotency().claim(claim).build().unwrap();
     let service = idempotency.http(async |request: HttpRequest<Value>| Ok(credit(&request.body)));
     service.scope(scope).compare_requests(true)
@@ -67,7 +67,7 @@ fn crediting_in_a_run(lab: &Sandbox, pass_on: fn(Error) -> HandlerError) -> Http
 }
 
 /// Returns a request that has its id in each place from which a service can take a key.
-fn event(id: &str, amount: u64) -> http::Request<String> {
+pub(super) fn event(id: &str, amount: u64) -> http::Request<String> {
     http::Request::post("/events")
         .header("x-client", "provider")
         .header("idempotency-key", id)
@@ -76,7 +76,7 @@ fn event(id: &str, amount: u64) -> http::Request<String> {
         .unwrap()
 }
 
-async fn post(
+pub(super) async fn post(
     lab: &Sandbox,
     service: &HttpService<Value>,
     id: &str,
@@ -142,18 +142,18 @@ async fn a_sender_that_gives_up_after_any_4xx_gets_its_event_booked_once() {
 }
 
 #[tokio::test]
-async fn any_payload_gets_503_and_the_rest_of_the_claim_whatever_the_scope() {
+async fn any_payload_gets_503_until_the_claim_ends_whatever_the_scope() {
     for scope in [Scope::anonymous(), Scope::header("x-client").unwrap()] {
         for choose_key in OTHER_KEYS {
             let lab = start().await;
             let service = choose_key(crediting(&lab, Claim::First, scope.clone()));
             crash(&lab, &service).await;
-            for (pause, retry_after) in [(0, "5"), (28, "2")] {
+            for pause in [0, 28] {
                 lab.advance(Duration::from_secs(pause));
                 for amount in [10, 90] {
                     let response = post(&lab, &service, "e-1", amount).await;
                     assert_eq!(problem(&response), in_progress(503), "{amount}");
-                    assert_eq!(response.headers()["retry-after"], retry_after, "{amount}");
+                    assert!(!response.headers().contains_key("retry-after"), "{amount}");
                 }
             }
 
@@ -196,18 +196,18 @@ async fn a_run_that_meets_the_claim_of_another_payload_gets_503_and_can_finish_l
             request.headers_mut().clear();
             lab.invoke(service.process(request)).await.unwrap()
         };
-        let mut waits = Vec::new();
+        let mut waits = 0;
         for _ in 0..PAST_THE_CLAIM.as_secs() {
             let response = post_another().await;
             if response.status() == 204 {
                 break;
             }
             assert_eq!(problem(&response), in_progress(503));
-            waits.push(response.headers()["retry-after"].clone());
+            assert!(!response.headers().contains_key("retry-after"));
+            waits += 1;
             lab.advance(Duration::from_secs(1));
         }
-        assert_eq!(waits[0], "5");
-        assert_eq!(waits.last().unwrap(), "1");
+        assert!(waits > 5, "{waits}");
         assert_eq!(balance(&lab).await, 90);
     }
 }

@@ -11,6 +11,7 @@ mod methods;
 mod nested_runs;
 mod owners;
 mod replies;
+mod retry_after;
 mod routers;
 mod servers;
 mod uploads;

@@ -364,7 +364,7 @@ async fn a_webhook_gets_503_from_a_claim_and_runs_after_that_attempt_has_crashed
         let service = BY_AMOUNT(anonymous(&lab, &idempotency));
         let early = service.process(event(10, 2)).await;
         assert_eq!(problem(&early), (503, "in_progress".to_owned()));
-        assert_eq!(early.headers()["retry-after"], "5");
+        assert!(!early.headers().contains_key("retry-after"));
         assert_eq!(lab.take_report().outcome, Outcome::InProgress);
 
         lab.clock.advance(Duration::from_hours(1));
