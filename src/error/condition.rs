@@ -53,6 +53,11 @@ pub enum SuspectCondition {
     OtherType,
     /// The two versions are strings that DynamoDB can't order as they are meant.
     OtherOrder,
+    /// The new version is the later time, but the smaller number, because its unit is coarser.
+    CoarserUnit {
+        /// The name of the finer unit, such as `milliseconds`.
+        stored_unit: &'static str,
+    },
     /// The guard needs a version, and the item does not exist.
     NoItem,
     /// The guard needs a version, and the item has none, or has NULL.
@@ -71,6 +76,12 @@ impl SuspectCondition {
     /// Returns whether each retry of the message fails in the same way, without anyone's mistake
     /// that could be repaired in the meantime.
     pub(crate) fn is_final(self) -> bool {
+        self.takes_if_stale() || matches!(self, Self::CoarserUnit { .. })
+    }
+
+    /// Returns whether an `if_stale` is committed instead of the failure. That needs an item that is at
+    /// least as new as the message.
+    pub(crate) fn takes_if_stale(self) -> bool {
         matches!(self, Self::Tie | Self::OtherGuardHolds)
     }
 
@@ -177,6 +188,13 @@ impl fmt::Display for SuspectWrite {
                 ),
                 "Store the version as a number, in a new attribute, which each stored item must get first",
             ),
+            SuspectCondition::CoarserUnit { stored_unit } => (
+                format!(
+                    "the version in {write} is a later time than the stored version, but is a smaller \
+                     number, because its unit is coarser"
+                ),
+                &*format!("Have each producer use {stored_unit} for new changes"),
+            ),
             SuspectCondition::NoItem => (
                 format!("the version guard of {write} failed only because the item does not exist"),
                 "If the message may create the item, begin the guard with `attribute_not_exists(id) OR`, where \
@@ -230,6 +248,9 @@ impl fmt::Display for SuspectWrite {
         let section = match condition {
             SuspectCondition::OtherOrder | SuspectCondition::NoVersion => {
                 "docs/effects.md#add-a-guard-to-existing-items"
+            }
+            SuspectCondition::CoarserUnit { .. } => {
+                "docs/versions.md#if-versions-are-times-in-different-units"
             }
             SuspectCondition::OtherGuardHolds => "docs/versions.md#if-a-message-has-several-guards",
             _ => "docs/outcomes.md#condition",

@@ -32,7 +32,7 @@ pub(crate) enum ObstacleKind {
     ForeignSteps,
     /// A stream has parked the key, so its record is completed although its work is not done.
     ParkedKey,
-    /// A version guard has failed in a way that no retry changes (G2, G3).
+    /// A version guard has failed in a way that no retry changes (G2, G3, G8).
     FinalGuard,
     /// The two versions of a `put_if_newer` can't be ordered (G4). A retry succeeds only after the
     /// stored item has changed.

@@ -74,8 +74,8 @@ impl<R> Transaction<R> {
     /// `instead` is also committed in two cases that would otherwise fail the message: if the item
     /// has the same version with different contents, and if one guard fails while another holds. With
     /// several guards, `Transaction::new()` therefore drops the writes that are not outdated, too. If
-    /// a guard is false but the stored item proves nothing, the message still fails: see
-    /// `docs/outcomes.md#if-a-version-guard-proves-nothing`.
+    /// a guard is false but the stored item proves nothing, or holds an earlier time in a finer unit, the
+    /// message still fails: see `docs/outcomes.md#if-a-version-guard-proves-nothing`.
     ///
     /// Call this method only once, on the outermost transaction, and after any `or_else`.
     ///

@@ -37,20 +37,58 @@ pub(super) fn is_same_or_later_time(ours: &AttributeValue, stored: &AttributeVal
     }
 }
 
-/// Returns whether two numbers are times since the epoch in the same unit, from seconds to
-/// nanoseconds. A repeat writes a time near the present, so the range for `ours` is narrow, and
-/// leaves out most large amounts. The stored time can be much older.
+/// Returns whether two numbers are times since the epoch in the same unit. A repeat writes a time near
+/// the present, but the stored time can be much older.
 fn are_epoch_times(ours: &str, stored: &str) -> bool {
     const SEPTEMBER_2001: u64 = 1_000_000_000;
-    const START_2025: u64 = 1_735_689_600;
-    const START_2060: u64 = 2_840_140_800;
-    [0, 3, 6, 9].into_iter().any(|exponent| {
-        let has_reached =
-            |number: &str, seconds: u64| is_at_least(number, &format!("{seconds}e{exponent}"));
-        has_reached(ours, START_2025)
-            && !has_reached(ours, START_2060)
-            && has_reached(stored, SEPTEMBER_2001)
-    })
+    EpochUnit::detect(ours).is_some_and(|unit| unit.has_reached(stored, SEPTEMBER_2001))
+}
+
+/// Returns the name of the stored version's unit, if `ours` is the smaller number only because it is a
+/// later time in a coarser unit (G8).
+pub(super) fn finer_stored_unit(
+    ours: &AttributeValue,
+    stored: &AttributeValue,
+) -> Option<&'static str> {
+    let (ours, stored) = (ours.as_n().ok()?, stored.as_n().ok()?);
+    let (own_unit, stored_unit) = (EpochUnit::detect(ours)?, EpochUnit::detect(stored)?);
+    let shift = stored_unit.exponent - own_unit.exponent;
+    // DynamoDB returns each number without an exponent, but `ours` may have one.
+    let is_later = json::compare_numbers(ours, &format!("{stored}e{}", -shift))?.is_gt();
+    (shift > 0 && is_later).then_some(stored_unit.name)
+}
+
+/// A unit of the time since the epoch.
+#[derive(Clone, Copy)]
+struct EpochUnit {
+    name: &'static str,
+    /// A second has ten to this power of the unit.
+    exponent: i8,
+}
+
+impl EpochUnit {
+    /// Returns the unit in which a number is a time near the present. The range is narrow, so that it
+    /// leaves out most large amounts and counters.
+    fn detect(number: &str) -> Option<Self> {
+        const START_2025: u64 = 1_735_689_600;
+        const START_2060: u64 = 2_840_140_800;
+        let units = [
+            ("seconds", 0),
+            ("milliseconds", 3),
+            ("microseconds", 6),
+            ("nanoseconds", 9),
+        ];
+        units
+            .into_iter()
+            .map(|(name, exponent)| Self { name, exponent })
+            .find(|unit| {
+                unit.has_reached(number, START_2025) && !unit.has_reached(number, START_2060)
+            })
+    }
+
+    fn has_reached(self, number: &str, seconds: u64) -> bool {
+        is_at_least(number, &format!("{seconds}e{}", self.exponent))
+    }
 }
 
 fn is_at_least(number: &str, bound: &str) -> bool {

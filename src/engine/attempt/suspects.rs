@@ -25,8 +25,8 @@ pub(super) fn deciding(
                 .map(|(at, _)| (*at, SuspectCondition::OtherGuardHolds)),
         );
     }
-    // With `if_stale`, the handler has said what it wants if any guard fails.
-    suspects.retain(|(_, suspect)| !(has_if_stale && suspect.is_final()));
+    // With `if_stale`, the handler has said what it wants if any item is as new as the message.
+    suspects.retain(|(_, suspect)| !(has_if_stale && suspect.takes_if_stale()));
     // If another suspect condition can pass, the message has to wait for that.
     let lasts = |(at, suspect): &(usize, SuspectCondition)| {
         let obstacle = suspect.obstacle(writes.get(*at).is_some_and(Write::is_put_if_newer));

@@ -20,7 +20,7 @@ use crate::transaction::equality::is_equal;
 use crate::transaction::expression::{
     Comparator, Operand, Operation, Path, Predicate, Segment, Sign,
 };
-use crate::transaction::versions::{compare, is_same_version};
+use crate::transaction::versions::{compare, finer_stored_unit, is_same_version};
 
 /// A failed version guard that has at least one version.
 pub(super) struct Guard<'f, 'a> {
@@ -116,6 +116,9 @@ impl<'f, 'a> Guard<'f, 'a> {
     fn judge(&self, compared: &Compared<'a>) -> Option<bool> {
         let version = self.find_version(compared)?;
         let stored = compared.stored?;
+        if version.suspect_unit().is_some() {
+            return None;
+        }
         if version.is_expected() {
             return version.is_reached().then_some(false);
         }
@@ -193,8 +196,13 @@ impl Version<'_> {
         };
         let is_early =
             self.is_expected() && !self.is_reached() && !is_equal(stored, self.compared.ours);
-        let suspect = self.compared.suspect_order();
+        let suspect = self.compared.suspect_order().or(self.suspect_unit());
         suspect.or(is_early.then_some(SuspectCondition::Early))
+    }
+
+    fn suspect_unit(&self) -> Option<SuspectCondition> {
+        let stored_unit = finer_stored_unit(self.new.as_ref()?, self.compared.stored?)?;
+        Some(SuspectCondition::CoarserUnit { stored_unit })
     }
 }
 

@@ -58,6 +58,7 @@ enum Obstacle {
     OtherStep,
     OtherCompleted,
     Tie,
+    CoarserUnit,
     Unordered,
     ParkedKey,
 }
@@ -77,6 +78,7 @@ impl Row {
             ("another payload, with a step", Obstacle::OtherStep),
             ("another payload, completed", Obstacle::OtherCompleted),
             ("a guard fails permanently", Obstacle::Tie),
+            ("a later time in a coarser unit", Obstacle::CoarserUnit),
             ("versions without an order", Obstacle::Unordered),
             ("a parked key", Obstacle::ParkedKey),
         ];
@@ -98,6 +100,12 @@ impl Row {
 
     /// Returns the body that leaves the obstacle, and the body that meets it.
     fn bodies(&self) -> [Value; 2] {
+        if self.obstacle == Obstacle::CoarserUnit {
+            return [
+                json!({ "id": "a", "amount": 10, "version": 1_799_000_000_000_u64 }),
+                json!({ "id": "b", "amount": 90, "version": 1_799_000_060 }),
+            ];
+        }
         let is_guard = matches!(self.obstacle, Obstacle::Tie | Obstacle::Unordered);
         let key = if is_guard || self.is_in_run() {
             "b"
@@ -165,7 +173,7 @@ impl Function {
                 pending().await
             }
             Obstacle::OtherStep if self.is_first => time_out(&attempt).await,
-            Obstacle::Tie | Obstacle::Unordered => {
+            Obstacle::Tie | Obstacle::CoarserUnit | Obstacle::Unordered => {
                 if self.row.has("after a step") {
                     let charge = attempt.step("charge", async |_| Ok::<_, HandlerError>(7));
                     charge.await?;

@@ -11,6 +11,7 @@ pub mod passing;
 mod proof;
 mod several;
 mod ties;
+mod units;
 mod versions;
 
 use std::collections::HashMap;
@@ -39,6 +40,7 @@ enum End {
 const AMOUNT_AS_TEXT: End = End::Failed("can't compare two amounts");
 const OTHER_TYPE: End = End::Failed("their types differ");
 const OTHER_ORDER: End = End::Failed("sorts strings byte by byte");
+const COARSER_UNIT: End = End::Failed("is a later time than the stored version");
 const NO_ITEM: End = End::Failed("the item does not exist");
 const NO_VERSION: End = End::Failed("the stored version is missing or NULL");
 const EARLY: End = End::Failed("a version that the item does not have yet");

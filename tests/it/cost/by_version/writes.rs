@@ -176,3 +176,19 @@ async fn a_guard_without_proof_fails_and_is_not_advised_to_use_an_empty_or_else(
     let advised: Handle = |version| tied(version).if_stale(Transaction::new());
     assert_eq!(complete(&lab, advised, 2).await, Some(Reason::Alternative));
 }
+
+#[tokio::test]
+async fn a_later_time_in_a_coarser_unit_is_not_stale() {
+    let lab = start().await;
+    let stored = json!({ "id": "copy", "version": 1_799_000_000_000_u64 });
+    lab.seed(ITEMS, [&stored]).await.unwrap();
+    let with_a_counter: Handle = |version| put(version).write(count());
+    for handle in [put, with_a_counter] {
+        assert_eq!(complete(&lab, handle, 1_798_999_940).await, STALE);
+        let later = sqs::json(&1_799_000_060);
+        let delivered = lab.deliver(&service(&lab, handle), [&later]).await;
+        delivered.assert_all(Outcome::Failed);
+        assert_eq!(delivered.reports()[0].reason, Some(Reason::Condition));
+    }
+    assert_eq!(items(&lab).await, json!([stored]));
+}
