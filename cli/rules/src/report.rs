@@ -85,6 +85,21 @@ impl Report {
     }
 }
 
+/// A finding, with the topic and the demand of its `Problem`.
+#[derive(Clone)]
+pub(crate) struct Found {
+    pub(crate) finding: Finding,
+    pub(crate) topic: String,
+    pub(crate) demand: u64,
+}
+
+impl Found {
+    /// Returns what two findings share if the report shows only one of them.
+    pub(crate) fn identity(&self) -> [&str; 3] {
+        [self.finding.code, &self.finding.subject, &self.topic]
+    }
+}
+
 /// Collects results while the rules run. A rule can run several times for one part, with different
 /// parameter values. Its problems are then reported, or else the first reason why it could not be
 /// checked.
@@ -100,23 +115,12 @@ pub(crate) struct Tally {
 /// The results of one rule for one part of the deployment. If it holds none, the rule has passed.
 #[derive(Default)]
 pub(crate) struct Results {
-    /// For each topic, the problem whose fix asks for the most, together with that amount. See
-    /// `Problem::demanding`.
-    problems: BTreeMap<String, (u64, Finding)>,
+    /// For each topic, the problem whose fix asks for the most. See `Problem::demanding`.
+    problems: BTreeMap<String, Found>,
     why_unchecked: Option<String>,
 }
 
 impl Results {
-    pub(crate) fn add(&mut self, topic: String, demand: u64, finding: Finding) {
-        if self
-            .problems
-            .get(&topic)
-            .is_none_or(|(most, _)| demand > *most)
-        {
-            self.problems.insert(topic, (demand, finding));
-        }
-    }
-
     pub(crate) fn mark_unchecked(&mut self, why: &Unread) {
         self.why_unchecked.get_or_insert_with(|| why.to_string());
     }
@@ -126,6 +130,15 @@ impl Tally {
     /// Notes that a rule applies to a part, and returns its results.
     pub(crate) fn results_for(&mut self, code: &'static str, subject: &str) -> &mut Results {
         self.results.entry((code, subject.to_owned())).or_default()
+    }
+
+    /// Keeps a finding, unless one with the same topic asks for as much.
+    pub(crate) fn add(&mut self, found: Found) {
+        let results = self.results_for(found.finding.code, &found.finding.subject);
+        let kept = results.problems.get(&found.topic);
+        if kept.is_none_or(|kept| found.demand > kept.demand) {
+            results.problems.insert(found.topic.clone(), found);
+        }
     }
 
     /// Notes a part that could not be read.
@@ -151,7 +164,7 @@ impl Tally {
             match why_unchecked {
                 _ if !problems.is_empty() => report
                     .problems
-                    .extend(problems.into_values().map(|(_, found)| found)),
+                    .extend(problems.into_values().map(|found| found.finding)),
                 Some(reason) => report.unchecked.push(Unchecked {
                     code,
                     subject,

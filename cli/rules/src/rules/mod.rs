@@ -19,9 +19,9 @@ mod stream;
 mod verdict;
 
 use self::mapping::apart;
-use self::verdict::{ParameterAtMinimum, Ruling, Verdict};
+use self::verdict::{ParameterAtMinimum, Problem, Ruling, Verdict};
 use crate::model::{Alarm, Deployment, Function, Mapping, Outbox, Queue, Source, Table, Unread};
-use crate::report::{Finding, Report, Severity, Tally};
+use crate::report::{Finding, Found, Report, Severity, Tally};
 
 /// A rule. Its code is stable, and has a section in `cli/explain.md`.
 #[derive(Clone, Copy, Debug)]
@@ -138,7 +138,9 @@ pub fn check(deployment: &Deployment) -> Report {
 /// Finishes a report. `tally` has the results for parts that were checked separately, and
 /// `deployment` has the rest.
 pub(crate) fn conclude(deployment: &Deployment, mut tally: Tally) -> Report {
-    apply(deployment, Severity::Warn, None, &|_, _| None, &mut tally);
+    for found in apply(deployment, Severity::Warn, &|_, _| None, &mut tally) {
+        tally.add(found);
+    }
     if !tally.is_empty() {
         tally.report.not_looked_at = [&NOT_LOOKED_AT[..], &deployment.not_looked_at].concat();
     }
@@ -153,15 +155,14 @@ pub(crate) fn conclude(deployment: &Deployment, mut tally: Tally) -> Report {
     tally.into_report()
 }
 
-/// Applies the rules whose severity is at least `lightest`. `parameters` describes the parameter
-/// values with which the deployment was read, for the report.
+/// Applies the rules, and returns their findings. Notes in `tally` which rules apply or can't be
+/// checked, if their severity is at least `lightest`.
 pub(crate) fn apply(
     deployment: &Deployment,
     lightest: Severity,
-    parameters: Option<&str>,
     at_minimum: ParameterAtMinimum<'_>,
     tally: &mut Tally,
-) {
+) -> Vec<Found> {
     for (function, mapping) in mappings(deployment) {
         tally.notes.extend(records::assumption(function));
         if mapping.has_filter && matches!(mapping.source, Source::Queue(_)) {
@@ -171,9 +172,19 @@ pub(crate) fn apply(
             ));
         }
     }
-    for rule in RULES.iter().filter(|rule| rule.severity >= lightest) {
-        let mut add =
-            |subject: &str, verdict| record(tally, rule, subject, parameters, at_minimum, verdict);
+    let mut all_found = Vec::new();
+    for rule in RULES {
+        let mut add = |subject: &str, verdict: Verdict| {
+            if rule.severity >= lightest {
+                note_verdict(tally, rule, subject, &verdict);
+            }
+            if let Ok(Ruling::Problems(problems)) = verdict {
+                for problem in problems {
+                    let problem = problem.traced_to_parameter(at_minimum);
+                    all_found.push(to_found(rule, subject, problem));
+                }
+            }
+        };
         match rule.check {
             Check::Deployment(check) => add("all", check(deployment)),
             Check::Function(check) => {
@@ -252,6 +263,7 @@ pub(crate) fn apply(
             }
         }
     }
+    all_found
 }
 
 fn mappings(deployment: &Deployment) -> impl Iterator<Item = (&Function, &Mapping)> {
@@ -265,33 +277,30 @@ fn subject(function: &Function, mapping: &Mapping) -> String {
     format!("{} from {}", function.name, mapping.source.name())
 }
 
-fn record(
-    tally: &mut Tally,
-    rule: &Rule,
-    subject: &str,
-    parameters: Option<&str>,
-    at_minimum: ParameterAtMinimum<'_>,
-    verdict: Verdict,
-) {
-    let problems = match verdict {
-        Ok(Ruling::Inapplicable) => return,
-        Ok(Ruling::Pass) => Vec::new(),
-        Ok(Ruling::Problems(problems)) => problems,
-        Err(why) => return tally.results_for(rule.code, subject).mark_unchecked(&why),
-    };
+fn note_verdict(tally: &mut Tally, rule: &Rule, subject: &str, verdict: &Verdict) {
+    if matches!(verdict, Ok(Ruling::Inapplicable)) {
+        return;
+    }
     let results = tally.results_for(rule.code, subject);
-    for problem in problems {
-        let problem = problem.traced_to_parameter(at_minimum);
-        let finding = Finding {
-            code: rule.code,
-            severity: rule.severity,
-            subject: subject.to_owned(),
-            problem: problem.description,
-            place: problem.place.unwrap_or(rule.place),
-            template: problem.template,
-            command: problem.command,
-            parameters: parameters.map(str::to_owned),
-        };
-        results.add(problem.topic, problem.demand, finding);
+    if let Err(why) = verdict {
+        results.mark_unchecked(why);
+    }
+}
+
+fn to_found(rule: &Rule, subject: &str, problem: Problem) -> Found {
+    let finding = Finding {
+        code: rule.code,
+        severity: rule.severity,
+        subject: subject.to_owned(),
+        problem: problem.description,
+        place: problem.place.unwrap_or(rule.place),
+        template: problem.template,
+        command: problem.command,
+        parameters: None,
+    };
+    Found {
+        finding,
+        topic: problem.topic,
+        demand: problem.demand,
     }
 }

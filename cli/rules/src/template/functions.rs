@@ -1,13 +1,13 @@
 //! Reads one function from a template, and applies the rules to it in every scene.
 
 use super::document::{Document, Resource, SUBSCRIPTION};
+use super::findings::Findings;
 use super::mappings::{self, MAPPING};
 use super::scene::{FUNCTION, Scene, explore};
 use super::signs::{is_by_version, signs_in};
 use super::{monitoring, permissions, sender, tables};
 use crate::model::{Deployment, Function, Read, Source};
 use crate::report::{Severity, Tally};
-use crate::rules;
 use crate::usage::Signs;
 
 /// A part of what belongs to a function. Each part is read separately, so that the parameters of
@@ -98,6 +98,7 @@ fn check_part(
     part: Part,
     tally: &mut Tally,
 ) {
+    let mut findings = Findings::default();
     let explored = explore(
         document,
         |scene| read(scene, function, mapping, part),
@@ -107,15 +108,10 @@ fn check_part(
             } else {
                 Severity::Fail
             };
-            rules::apply(
-                &deployment,
-                lightest,
-                scene.description().as_deref(),
-                &|property, value| scene.parameter_at_minimum(property, value),
-                tally,
-            );
+            findings.check(scene, &deployment, lightest, tally);
         },
     );
+    findings.report(tally);
     if let Err(why) = explored {
         tally.unread(function.id, &why);
     }

@@ -11,6 +11,7 @@
 mod budget;
 mod document;
 mod events;
+mod findings;
 mod flow;
 mod functions;
 mod mappings;

@@ -4,6 +4,7 @@
 use serde_json::Value;
 
 use super::document::{Document, Resource};
+use super::findings::Findings;
 use super::permissions::{
     allows, has_outbox_signs, has_role, may_send_alike, may_send_to, sends_elsewhere,
 };
@@ -14,28 +15,23 @@ use super::signs::signs_in;
 use super::tables;
 use crate::model::{Deployment, Outbox, Read, Unread, all, any};
 use crate::report::{Severity, Tally};
-use crate::rules;
 use crate::usage::Signs;
 
 /// Applies the rules to the outbox of a function, if it has one.
 pub(super) fn check(document: &Document<'_>, function: Resource<'_>, tally: &mut Tally) {
+    let mut findings = Findings::default();
     let explored = explore(
         document,
         |scene| read(scene, function),
         |scene, deployment| {
-            rules::apply(
-                &deployment,
-                Severity::Fail,
-                scene.description().as_deref(),
-                &|_, _| None,
-                tally,
-            );
+            findings.check(scene, &deployment, Severity::Fail, tally);
             tally.notes.extend(deployment.notes);
             for (part, why) in &deployment.unread {
                 tally.unread(part, why);
             }
         },
     );
+    findings.report(tally);
     if let Err(why) = explored {
         tally.unread(function.id, &why);
     }

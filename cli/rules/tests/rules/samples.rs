@@ -99,7 +99,7 @@ fn a_problem_names_numbers_and_the_parameters_with_which_it_shows() {
         &["PaymentsFunction from Queue", "479 s where 480 s"],
     );
     let with = report.problems[0].parameters.as_deref();
-    assert_eq!(with, Some("BatchingWindow=300"));
+    assert_eq!(with, Some("BatchingWindow=300, FunctionTimeout=30"));
 }
 
 #[test]

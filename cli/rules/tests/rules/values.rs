@@ -465,3 +465,26 @@ fn a_fixed_name_is_given_once_with_at_most_three_resources() {
         assert_eq!(problem.split_once("is fixed: ").unwrap().1, names);
     }
 }
+
+#[test]
+#[rustfmt::skip]
+fn a_default_is_named_if_another_allowed_value_has_no_such_problem() {
+    let stack = Stack::good().with("conditions/IsTest: !Equals [!Ref Stage, test] | conditions/IsSlow: !Equals [!Ref Pace, slow]
+        parameters/Stage: { Default: test, AllowedValues: [test, staging, prod] }
+        parameters/Pace: { Default: slow, AllowedValues: [slow, fast] }");
+    for (change, parameters) in [
+        ("queue/MessageRetentionPeriod: !If [IsTest, 300, 1209600]", Some("Stage=test")),
+        ("queue/MessageRetentionPeriod: !If [IsTest, 1209600, 300]", Some("Stage=staging")),
+        ("queue/MessageRetentionPeriod: !If [IsTest, 300, 300]", None),
+        ("queue/VisibilityTimeout: !If [IsTest, !If [IsSlow, 30, 180], 180]", Some("Pace=slow, Stage=test")),
+        ("queue/VisibilityTimeout: !If [IsTest, !If [IsSlow, 180, 30], 180]", Some("Pace=fast, Stage=test")),
+        ("queue/VisibilityTimeout: !If [IsSlow, !If [IsTest, 30, 180], !If [IsTest, 30, 200]]", Some("Stage=test")),
+        ("queue/VisibilityTimeout: !If [IsTest, !If [IsSlow, 30, 180], 30]", Some("Pace=slow")),
+        // No other value is allowed, or the template lists none.
+        ("parameters/Stage: { Default: test, AllowedValues: [test] } | queue/VisibilityTimeout: !If [IsTest, 30, 180]", None),
+        ("parameters/Stage: { Default: test } | queue/VisibilityTimeout: !If [IsTest, 30, 180]", None),
+    ] {
+        let report = stack.with(change).report();
+        assert_eq!(report.problems[0].parameters.as_deref(), parameters, "{change}");
+    }
+}

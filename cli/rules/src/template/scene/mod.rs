@@ -7,6 +7,7 @@
 mod effort;
 mod intrinsics;
 mod resources;
+mod selection;
 mod trial;
 mod unknown;
 mod values;
@@ -20,6 +21,7 @@ use self::effort::Effort;
 pub(super) use self::resources::{
     FUNCTION, Kind, MANAGED_POLICY, QUEUE, ROLE, STREAM, TABLE, resource_id,
 };
+pub(super) use self::selection::Selection;
 use self::unknown::Unknown;
 use super::document::{Document, Resource};
 use super::tree::{is_same_truth, items, members, to_text, walk};
@@ -54,6 +56,7 @@ pub(super) struct Scene<'a> {
 }
 
 /// The value of a parameter, or the answer to whether an unknown text equals another.
+#[derive(Clone, PartialEq, Eq)]
 struct Choice {
     name: String,
     equals: Option<String>,
@@ -221,35 +224,6 @@ impl<'a> Scene<'a> {
             Some(value) if self.known(&value).and(self.known(text)).is_ok() => value == text,
             _ => self.choose(unknown, Some(text), 2) == 1,
         }
-    }
-
-    /// Describes the choices that are no defaults.
-    pub(super) fn description(&self) -> Option<String> {
-        let choices = self.choices.borrow();
-        let is_assumed = |name: &str| {
-            choices.iter().any(|choice| {
-                choice.equals.is_some() && choice.taken == 1 && self.shown(&choice.name) == name
-            })
-        };
-        let describe = |choice: &Choice| {
-            let name = self.shown(&choice.name);
-            match (&choice.equals, choice.taken) {
-                (_, 0) => None,
-                (Some(text), _) => Some(format!("{name}={}", self.shown(text))),
-                (None, taken) => Some(
-                    match self.document.parameters.get(&*name)?.values.get(taken) {
-                        Some(Some(value)) => format!("{name}={value}"),
-                        // Only a rule has read it.
-                        None if taken < choice.options => return None,
-                        _ if is_assumed(&name) => return None,
-                        _ => format!("another {name}"),
-                    },
-                ),
-            }
-        };
-        let mut parts: Vec<String> = choices.iter().filter_map(describe).collect();
-        parts.sort();
-        (!parts.is_empty()).then(|| parts.join(", "))
     }
 
     /// Returns the name of the parameter that gives a property this value, if the parameter has the
