@@ -2,8 +2,13 @@
 //! need not be consistent.
 //!
 //! The kit sees only requests. It takes a condition for a lock if that condition compares an
-//! attribute with one value, and the write changes this attribute or is only a check.
+//! attribute with one value, and the write changes this attribute or is only a check. The same goes
+//! for `attribute_not_exists` of a key attribute, or of an attribute that the write sets.
 
+use lambda_idempotency::internal::expression::{
+    Action, Comparator, Comparison, Condition, Operand, Operation, Path, Predicate, Segment,
+    parse_condition, parse_update,
+};
 use serde_json::Value;
 
 use crate::wire::{Request, Sent};
@@ -25,29 +30,96 @@ pub(super) fn cover<'s>(table: &str, requests: impl Iterator<Item = &'s Sent>) -
 
 /// Returns whether the write's condition can only hold for the item as the handler has read it.
 fn has_lock(write: &Value) -> bool {
-    let Some(condition) = write["ConditionExpression"].as_str() else {
+    let Some(Ok(condition)) = write["ConditionExpression"].as_str().map(parse_condition) else {
         return false;
     };
-    let is_lock = |test: &str| match test.trim_matches(['(', ')', ' ']).split_once('=') {
-        Some((name, value)) => changes(write, name.trim(), value.trim()),
-        None => test.contains("attribute_not_exists"),
+    let Ok(actions) = write["UpdateExpression"]
+        .as_str()
+        .map(parse_update)
+        .transpose()
+    else {
+        return false;
     };
-    condition
-        .split(" OR ")
-        .all(|case| case.split(" AND ").any(is_lock))
+    SentWrite { write, actions }.is_lock(&condition.root)
 }
 
-/// Returns `false` if the write leaves the attribute `name` with this value. Both arguments
-/// are the strings on each side of an `=` in the condition, which may be part of a `<=` or `>=`.
-fn changes(write: &Value, name: &str, value: &str) -> bool {
-    let names = &write["ExpressionAttributeNames"];
-    let attribute = |word: &'_ str| names[word].as_str().unwrap_or(word).to_owned();
-    if name.ends_with(['<', '>']) {
-        false
-    } else if let Some(update) = write["UpdateExpression"].as_str() {
-        let mut words = update.split([' ', ',', '=']);
-        words.any(|word| attribute(word) == attribute(name))
-    } else {
-        write["Item"][attribute(name)] != write["ExpressionAttributeValues"][value]
+struct SentWrite<'a> {
+    write: &'a Value,
+    /// `None` unless the write is an update.
+    actions: Option<Vec<Action<'a>>>,
+}
+
+impl<'a> SentWrite<'a> {
+    fn is_lock(&self, condition: &Condition<'a>) -> bool {
+        match condition {
+            Condition::Or(parts) => parts.iter().all(|part| self.is_lock(part)),
+            Condition::And(parts) => parts.iter().any(|part| self.is_lock(part)),
+            Condition::Not(_) => false,
+            Condition::Predicate(predicate) => match predicate.as_ref() {
+                Predicate::AttributeNotExists(path) => {
+                    !self.value_at("Key", path).is_null() || self.sets(path)
+                }
+                other => other.comparisons().any(|comparison| {
+                    comparison.comparator == Comparator::Equal && self.changes(comparison)
+                }),
+            },
+        }
+    }
+
+    fn sets(&self, path: &Path<'_>) -> bool {
+        let is_set = |action: &Action<'_>| {
+            matches!(action.operation, Operation::Set(_) | Operation::Add(_))
+                && self.is_same(&action.target, path)
+        };
+        !self.value_at("Item", path).is_null() || self.actions.iter().flatten().any(is_set)
+    }
+
+    /// Returns `false` if the write leaves the compared attribute with the compared value. For an
+    /// update, it is enough that an action uses the attribute.
+    fn changes(&self, comparison: Comparison<'_>) -> bool {
+        match (&self.actions, comparison.left, comparison.right) {
+            (Some(actions), Operand::Path(path), _) => actions.iter().any(|action| {
+                self.is_same(&action.target, path)
+                    || matches!(&action.operation, Operation::Set(value) if self.reads(value, path))
+            }),
+            (None, Operand::Path(path), Operand::Value(value)) => {
+                *self.value_at("Item", path) != self.write["ExpressionAttributeValues"][value]
+            }
+            (None, Operand::Size(_), Operand::Value(_)) => true,
+            _ => false,
+        }
+    }
+
+    fn reads(&self, operand: &Operand<'_>, path: &Path<'_>) -> bool {
+        match operand {
+            Operand::Path(read) | Operand::IfNotExists(read, _) => self.is_same(read, path),
+            Operand::ListAppend(operands) | Operand::Arithmetic(_, operands) => {
+                operands.iter().any(|operand| self.reads(operand, path))
+            }
+            Operand::Value(_) | Operand::Size(_) => false,
+        }
+    }
+
+    fn is_same(&self, path: &Path<'_>, other: &Path<'_>) -> bool {
+        self.pointer(path) == self.pointer(other)
+    }
+
+    /// Returns the value at `path` in the write's `Item` or `Key`, or null if there is none.
+    fn value_at(&self, attributes: &str, path: &Path<'_>) -> &'a Value {
+        let value = self.write[attributes].pointer(self.pointer(path).trim_prefix("/M"));
+        value.unwrap_or(&Value::Null)
+    }
+
+    /// Returns the JSON pointer of `path` inside a value of DynamoDB's type `M`.
+    fn pointer(&self, path: &Path<'_>) -> String {
+        let names = &self.write["ExpressionAttributeNames"];
+        let step = |segment: &Segment<'_>| match *segment {
+            Segment::Name(name) => {
+                let name = names[name].as_str().unwrap_or(name);
+                format!("/M/{}", name.replace('~', "~0").replace('/', "~1"))
+            }
+            Segment::Index(index) => format!("/L/{index}"),
+        };
+        path.segments.iter().map(step).collect()
     }
 }

@@ -205,7 +205,38 @@ async fn a_read_need_not_be_consistent_if_each_commit_has_an_optimistic_lock()
     let (_, snapshot) = Snapshot::of_attributes("stock", key(), stored, &["quantity"])?;
     let locked = || new().write(snapshot.save(&stock(4)));
     let counter = Update::of("stock").key("sku", "all").increment("orders", 1);
-    let rows: [(_, &[&str], _); 8] = [
+    let if_missing = |condition: &str| {
+        let update = Update::of("stock").key("sku", "s-2").when(condition);
+        new().write(update.set("reserved = :one").value(":one", 1))
+    };
+    let rows: [(_, &[&str], _); 15] = [
+        (if_missing("attribute_not_exists(sku)"), &["o-1"], false),
+        (
+            if_missing("attribute_not_exists(reserved)"),
+            &["o-1"],
+            false,
+        ),
+        (if_missing("attribute_not_exists(frozen)"), &["o-1"], true),
+        (
+            update("NOT attribute_not_exists(sku) AND quantity >= :read"),
+            &["o-1"],
+            true,
+        ),
+        (
+            update("attribute_not_exists(frozen) AND quantity >= :read"),
+            &["o-1"],
+            true,
+        ),
+        (
+            update("attribute_exists(sku) or quantity = :read"),
+            &["o-1"],
+            true,
+        ),
+        (
+            update("(attribute_exists(sku) OR quantity > :read) AND quantity = :read"),
+            &["o-1"],
+            false,
+        ),
         (new().write(snapshot.check()), &["o-1"], false),
         (locked(), &["o-1"], false),
         (locked().write(counter), &["o-1"], false),
