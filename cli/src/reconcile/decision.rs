@@ -147,6 +147,11 @@ impl Evidence<'_> {
             return Ok(Action::Ready);
         }
         let row = match (&entry.rows[..], step.saved) {
+            ([], None) if let Some(result) = &self.period.unlisted_result => {
+                return Err(format!(
+                    "it has no row, but a second provider may have charged it, because the export has no row for any order with a result like {result}"
+                ));
+            }
             ([], None) => return Ok(Action::CallAgain),
             ([], Some(_)) => return Err("it has a saved result, but no row".to_owned()),
             ([row], _) => row,

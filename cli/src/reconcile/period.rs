@@ -4,8 +4,11 @@
 //! charge was made after its step began, and before the record was written. So the export covers the
 //! time from the earliest write of a witness to the latest beginning of one, unless it has a gap.
 
+use std::collections::{BTreeSet, HashSet};
 use std::fmt;
 use std::ops::RangeInclusive;
+
+use serde_json::Value;
 
 use super::ledger::Entry;
 use super::template::Template;
@@ -19,13 +22,17 @@ const QUICKEST_WITNESS: RangeInclusive<i128> = -60..=15 * 60;
 pub(super) struct Period {
     pub(super) start: u64,
     pub(super) end: u64,
+    /// A saved result from that time, of a kind for which the export has no row at all. It may be a
+    /// payment at a second provider, so a missing row does not prove that an order is unpaid.
+    pub(super) unlisted_result: Option<Value>,
 }
 
 impl Period {
     /// The error says why the export can't be trusted.
     pub(super) fn prove(entries: &[Entry<'_>], template: &Template) -> Result<Self, String> {
-        let period = Self::from_witnesses(entries, template)?;
-        period.check_results(entries, template)?;
+        let mut period = Self::from_witnesses(entries, template)?;
+        let others = period.check_results(entries, template)?;
+        period.unlisted_result = find_unlisted_result(&others).cloned();
         Ok(period)
     }
 
@@ -62,15 +69,20 @@ impl Period {
         let start = times.iter().map(|&(_, written)| written).min();
         let end = times.iter().map(|&(began, _)| began).max();
         match start.zip(end) {
-            Some((start, end)) if start < end => Ok(Self { start, end }),
+            Some((start, end)) if start < end => Ok(Self { start, end, unlisted_result: None }),
             _ => Err(
                 "the paid orders in the export span no period. Export all charges from before the outage until now, once an order has been paid after it".to_owned(),
             ),
         }
     }
 
-    /// Looks for a gap or a filter in the export.
-    fn check_results(&self, entries: &[Entry<'_>], template: &Template) -> Result<(), String> {
+    /// Looks for a gap or a filter in the export. Returns the period's other results, which are not
+    /// those of paid orders.
+    fn check_results<'e>(
+        &self,
+        entries: &'e [Entry<'e>],
+        template: &Template,
+    ) -> Result<Vec<(&'e Entry<'e>, Value)>, String> {
         let mut missing = Vec::new();
         let mut others = Vec::new();
         for entry in entries.iter().filter(|entry| !entry.id.may_reprocess()) {
@@ -82,7 +94,7 @@ impl Period {
                 if template.has_shape(&result) && !entry.has_only_unpaid_rows() {
                     missing.push((entry, result));
                 } else {
-                    others.push(entry);
+                    others.push((entry, result));
                 }
             }
         }
@@ -94,12 +106,14 @@ impl Period {
             ));
         }
         match others.first() {
-            Some(first) if others.iter().all(|entry| entry.rows.is_empty()) => Err(format!(
-                "the export has no row for any of the {} orders with another kind of result, such as {}, so it may be filtered by status. Export the charges of all statuses",
-                others.len(),
-                first.id
-            )),
-            _ => Ok(()),
+            Some((first, _)) if others.iter().all(|(entry, _)| entry.rows.is_empty()) => {
+                Err(format!(
+                    "the export has no row for any of the {} orders with another kind of result, such as {}, so it may be filtered by status. Export the charges of all statuses",
+                    others.len(),
+                    first.id
+                ))
+            }
+            _ => Ok(others),
         }
     }
 }
@@ -113,6 +127,42 @@ impl fmt::Display for Period {
             format_time(self.end)
         )
     }
+}
+
+/// Groups the results by their keys, and returns one from a group in which no record has a row. A result
+/// without keys, such as `"Declined"`, holds no id of a payment.
+fn find_unlisted_result<'r>(results: &'r [(&Entry<'_>, Value)]) -> Option<&'r Value> {
+    let listed: HashSet<_> = results
+        .iter()
+        .filter(|(entry, _)| !entry.rows.is_empty())
+        .map(|(_, result)| key_paths(result))
+        .collect();
+    results.iter().map(|(_, result)| result).find(|result| {
+        let paths = key_paths(result);
+        !paths.is_empty() && !listed.contains(&paths)
+    })
+}
+
+/// Returns the keys that lead to each member of each object, at any depth.
+fn key_paths(value: &Value) -> BTreeSet<Vec<&str>> {
+    let mut paths = BTreeSet::new();
+    let mut values = vec![(Vec::new(), value)];
+    while let Some((path, value)) = values.pop() {
+        match value {
+            Value::Array(elements) => {
+                values.extend(elements.iter().map(|element| (path.clone(), element)));
+            }
+            Value::Object(members) => {
+                for (key, member) in members {
+                    let path = [&path[..], &[key.as_str()]].concat();
+                    paths.insert(path.clone());
+                    values.push((path, member));
+                }
+            }
+            _ => {}
+        }
+    }
+    paths
 }
 
 /// Names the first thing that keeps every record from being a witness.

@@ -4,19 +4,24 @@ use std::fs;
 
 use lambda_idempotency::internal::record_id::downstream_key;
 use lambda_idempotency::{Message, Transaction};
-use lambda_idempotency_testing::sqs;
+use lambda_idempotency_testing::{Request, sqs};
 use serde_json::{Value, json};
 
-use super::outage::{HOUR, Outage};
+use super::outage::{Answer, HOUR, Outage};
 use crate::orders::body;
 use crate::orders::handler::Order;
 use crate::support::Told;
 
 /// An order, its time, and its step's result. An order without a result is stuck.
-type History<'a> = [(&'a str, i64, Option<Value>)];
+pub(super) type History<'a> = [(&'a str, i64, Option<Value>)];
 
-async fn outage_with(history: &History<'_>) -> Outage {
+pub(super) async fn outage_with(history: &History<'_>) -> Outage {
     let outage = Outage::start().await;
+    deliver(&outage, history).await;
+    outage
+}
+
+async fn deliver(outage: &Outage, history: &History<'_>) {
     for (id, time, result) in history {
         outage.go_to(*time);
         let result = result.clone();
@@ -31,7 +36,6 @@ async fn outage_with(history: &History<'_>) -> Outage {
         let order = [sqs::text(body(id))];
         let _ = outage.scene.sandbox.deliver(&service, &order).await;
     }
-    outage
 }
 
 /// Shows the plan for these rows, each an order, a status and a currency. A charge has its order's id.
@@ -109,4 +113,69 @@ async fn a_decline_is_no_gap_even_if_it_resembles_a_paid_result() {
         ];
         plan(&outage, &rows, result).expect(0, &["plan        1 call again"]);
     }
+}
+
+#[tokio::test]
+async fn no_step_calls_again_if_a_second_provider_may_have_charged_it() {
+    let card = |id: &str| json!({ "Paid": { "charge_id": id } });
+    let rows = [
+        ("first", "paid", "usd"),
+        ("declined", "failed", "usd"),
+        ("last", "paid", "usd"),
+    ];
+    let wallets = [
+        json!({ "Wallet": { "transfer_id": "t-1" } }),
+        json!({ "Paid": { "transfer_id": "t-1" } }),
+        json!([{ "transfer_id": "t-1" }]),
+    ];
+    for (wallet, decline) in wallets.iter().zip([
+        json!("Declined"),
+        json!({ "Declined": { "code": "expired" } }),
+        json!(["Declined"]),
+    ]) {
+        let outage = outage_with(&[
+            ("first", -HOUR, Some(card("first"))),
+            ("wallet", HOUR, Some(wallet.clone())),
+            ("declined", HOUR, Some(decline)),
+            ("stuck", 2 * HOUR, None),
+            ("last", 62 * HOUR, Some(card("last"))),
+        ])
+        .await;
+        let told = plan(&outage, &rows, &card("$id").to_string());
+        told.expect(1, &["plan        1 by hand", &wallet.to_string()]);
+    }
+}
+
+#[tokio::test]
+async fn a_kind_of_decline_needs_only_one_row() {
+    let card = |id: &str| Some(json!({ "Paid": { "charge_id": id } }));
+    let decline = |code: &str| Some(json!({ "Declined": { "code": code } }));
+    let outage = outage_with(&[
+        ("first", -HOUR, card("first")),
+        ("invalid", HOUR, decline("invalid_number")),
+        ("declined", HOUR, decline("expired")),
+        ("free", HOUR, Some(json!("NothingToPay"))),
+        ("stuck", 2 * HOUR, None),
+        ("last", 62 * HOUR, card("last")),
+    ])
+    .await;
+    let rows = [
+        ("first", "paid", "usd"),
+        ("declined", "failed", "usd"),
+        ("last", "paid", "usd"),
+    ];
+    let told = plan(&outage, &rows, r#"{"Paid":{"charge_id":"$id"}}"#);
+    told.expect(0, &["plan        1 call again"]);
+}
+
+#[tokio::test]
+async fn a_second_provider_does_not_keep_a_paid_order_from_being_settled() {
+    let mut outage = Outage::between_two_orders(2).await;
+    outage.order(2 * HOUR, Answer::Declined).await;
+    outage.interrupt(2 * HOUR, Request::Commit).await;
+    assert_eq!(outage.plan(&outage.rows), "1 call again, 1 ready, 1 store");
+
+    let wallet = json!({ "Wallet": { "transfer_id": "t-1" } });
+    deliver(&outage, &[("wallet", 3 * HOUR, Some(wallet))]).await;
+    assert_eq!(outage.plan(&outage.rows), "1 by hand, 1 ready, 1 store");
 }
