@@ -183,7 +183,7 @@ impl Evidence<'_> {
         }
         let result = self.template.render(row).map(|result| result.to_string());
         let result = result.filter(|result| result.len() <= MAX_RESULT_BYTES);
-        let (Some(result), Some(charged)) = (result, row.amount) else {
+        let (Some(result), Some(charged)) = (result, row.amount_in(row.unit)) else {
             return Err("it is paid, but a cell of its row can't be part of a result".to_owned());
         };
         let amounts = self
@@ -200,7 +200,7 @@ impl Evidence<'_> {
         match amounts.iter().find(|amount| **amount != Some(charged)) {
             None => Ok(Action::Store(result)),
             Some(Some(_)) => {
-                Err("it is paid, but a dead-lettered message has a different amount than its row. If the order was corrected, follow docs/charges.md#a-body-was-corrected-after-a-call".to_owned())
+                Err("it is paid, but a dead-lettered message has a different amount than its row. If a spreadsheet has saved the file, it may have changed that amount, so export again. If the order was corrected, follow docs/charges.md#a-body-was-corrected-after-a-call".to_owned())
             }
             Some(None) => {
                 Err("it is paid, but a dead-lettered message has no JSON integer at --amount".to_owned())

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use csv::{ByteRecord, ReaderBuilder, Trim};
 
+use super::amount::{self, Unit, has_exponent, is_negative, is_zero};
 use crate::failure::Failure;
 
 /// The columns that each export must have.
@@ -30,12 +31,14 @@ pub(super) struct Columns {
 
 pub(super) struct Row {
     cells: ByteRecord,
-    /// The digits of the amount, if there are any.
-    pub(super) amount: Option<u64>,
+    /// In lower case. It is empty if the file has no such column.
+    pub(super) currency: String,
+    pub(super) unit: Unit,
     /// Whether the row has an id, a status of `--paid`, and an amount that is not negative.
     pub(super) is_paid: bool,
     is_unrefunded: bool,
     id: usize,
+    amount: usize,
     status: usize,
 }
 
@@ -72,6 +75,7 @@ impl Export {
         }
         let [id, amount, refunded, status] = REQUIRED_COLUMNS.map(|name| columns.find(name));
         let [id, amount, refunded, status] = [id?, amount?, refunded?, status?];
+        let currency = columns.find("currency").ok();
 
         let mut charges: BTreeMap<Vec<u8>, Vec<Row>> = BTreeMap::new();
         let mut without_id = Vec::new();
@@ -113,19 +117,21 @@ impl Export {
             }
             if has_exponent(cell(amount)) || has_exponent(cell(refunded)) {
                 return Err(bad_line(
-                    "has an amount with an exponent. Export the file again, and do not save it with a spreadsheet",
+                    "has an amount with an exponent. Export the file again, with each amount written out",
                 ));
             }
             let is_status =
                 |paid: &String| cell(status).eq_ignore_ascii_case(paid.trim().as_bytes());
             let charge_id = cell(id).to_vec();
             let row = Row {
-                amount: digits(cell(amount)),
+                currency: String::from_utf8_lossy(currency.map_or_default(cell)).to_lowercase(),
+                unit: Unit::Digits,
                 is_paid: !charge_id.is_empty()
                     && paid_statuses.iter().any(is_status)
                     && !is_negative(cell(amount)),
-                is_unrefunded: digits(cell(refunded)) == Some(0),
+                is_unrefunded: is_zero(cell(refunded)),
                 id,
+                amount,
                 status,
                 cells,
             };
@@ -140,6 +146,14 @@ impl Export {
             columns,
             charges: charges.into_values().chain(without_id).collect(),
         })
+    }
+
+    pub(super) fn read_in_hundredths(&mut self, currencies: &HashSet<String>) {
+        for row in self.charges.iter_mut().flatten() {
+            if currencies.contains(&row.currency) {
+                row.unit = Unit::Hundredths;
+            }
+        }
     }
 
     /// Returns the rows of each charge.
@@ -195,6 +209,14 @@ impl Row {
         (!id.is_empty()).then(|| String::from_utf8_lossy(id).into_owned())
     }
 
+    pub(super) fn amount_in(&self, unit: Unit) -> Option<u64> {
+        amount::parse(self.cell(self.amount), unit)
+    }
+
+    pub(super) fn has_decimals(&self) -> bool {
+        amount::has_decimals(self.cell(self.amount))
+    }
+
     pub(super) fn status(&self) -> String {
         String::from_utf8_lossy(self.cell(self.status)).into_owned()
     }
@@ -229,22 +251,4 @@ pub(super) fn normalize(header: &str) -> String {
 fn first_cells(cells: &ByteRecord) -> Vec<String> {
     let start = |cell| String::from_utf8_lossy(cell).chars().take(40).collect();
     cells.iter().take(3).map(start).collect()
-}
-
-/// Reads an amount as its digits, so that `9.00` and `9,00` are 900.
-fn digits(cell: &[u8]) -> Option<u64> {
-    let digits = cell.iter().filter(|byte| byte.is_ascii_digit());
-    String::from_iter(digits.map(|&digit| char::from(digit)))
-        .parse()
-        .ok()
-}
-
-/// Returns whether a cell is written like `9.00E+00`, whose digits are not the amount.
-fn has_exponent(cell: &[u8]) -> bool {
-    cell.windows(3)
-        .any(|bytes| matches!(bytes, [b'0'..=b'9', b'E' | b'e', b'0'..=b'9' | b'+' | b'-']))
-}
-
-fn is_negative(cell: &[u8]) -> bool {
-    String::from_utf8_lossy(cell).contains(['-', '\u{2212}', '\u{2013}', '(', ')'])
 }

@@ -1,15 +1,18 @@
 //! `reconcile`: settles the steps in doubt from the provider's export of its charges.
 //!
-//! `export` reads the file, and `ledger` joins its rows with the records. A missing row lets a step
-//! charge again, so `period` first proves from the completed records that no row is missing.
-//! `decision` then judges each unfinished record, and the writes are those of `resolve`.
+//! `export` reads the file, and `ledger` joins its rows with the records. `units` finds out how to read
+//! their amounts. A missing row lets a step charge again, so `period` first proves from the completed
+//! records that no row is missing. `decision` then judges each unfinished record, and the writes are
+//! those of `resolve`.
 
+mod amount;
 mod decision;
 mod export;
 mod ledger;
 mod period;
 mod plan;
 mod template;
+mod units;
 
 use std::time::SystemTime;
 
@@ -34,7 +37,7 @@ use crate::records::{
 
 /// Checks the export, shows the plan, asks for confirmation, and changes the records.
 pub(crate) async fn reconcile(arguments: Reconcile) -> Result<Exit, Failure> {
-    let export = Export::read(
+    let mut export = Export::read(
         &arguments.file,
         arguments.delimiter,
         &arguments.column,
@@ -53,6 +56,10 @@ pub(crate) async fn reconcile(arguments: Reconcile) -> Result<Exit, Failure> {
     let clients = Clients::connect_for([table].into_iter().chain(&arguments.queue)).await?;
     let scan = Scan::read(&clients.dynamodb, table, arguments.consumer()).await?;
     let now = Moment::at(SystemTime::now());
+    let ledger = ledger::join(&scan, &export, &arguments.step, &arguments.records, now);
+    let currencies = units::currencies_in_hundredths(&export, &ledger.entries, &template);
+    // The entries borrow the rows, so they are joined again after this change.
+    export.read_in_hundredths(&currencies);
     let Ledger {
         entries,
         paid_rows_without_record,

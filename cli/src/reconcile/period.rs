@@ -100,7 +100,7 @@ impl Period {
         }
         if let Some((first, result)) = missing.first() {
             return Err(format!(
-                "the export has no row that gives the saved result of {} orders from {self}. For example, {} has saved {result}, and --result is {template}. If a value that you have left in --result differs between paid orders, replace it with \"$COLUMN\". Otherwise export all charges again, without a filter, and do not edit the file",
+                "the export has no row that gives the saved result of {} orders from {self}. For example, {} has saved {result}, and --result is {template}. If a value that you have left in --result differs between paid orders, replace it with \"$COLUMN\". Otherwise export all charges again, without a filter. If a spreadsheet has saved the file, it may have changed an amount or an id",
                 missing.len(),
                 first.id
             ));
@@ -176,7 +176,7 @@ fn why_no_witness(entries: &[Entry<'_>], template: &Template) -> &'static str {
     } else if !rows().any(|row| row.is_paid) {
         "no row of a completed order has the status of --paid. Pass the status that the export gives a successful charge"
     } else if completed().all(|entry| entry.rows_with_result(template).next().is_none()) {
-        "no completed order has the result that --result gives for its row. If a spreadsheet has saved the file, export it again, because an amount of 9.00 may have become 9. Otherwise compare --result with a result in `show`, and check that the export is that of this stack's account"
+        "no completed order has the result that --result gives for its row. If a spreadsheet has saved the file, export it again, because the spreadsheet may have changed its amounts or ids. Otherwise compare --result with a result in `show`, and check that the export is that of this stack's account"
     } else {
         "no completed order with a paid row shows when its step began, because an earlier version has written the records"
     }

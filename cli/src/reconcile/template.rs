@@ -5,6 +5,7 @@ use std::fmt;
 
 use serde_json::Value;
 
+use super::amount::Unit;
 use super::export::{Columns, Row, normalize};
 use crate::failure::Failure;
 use crate::records::check_json;
@@ -47,7 +48,12 @@ impl Template {
 
     /// Returns the result for a row, or `None` if a cell that it needs is no amount, or is not UTF-8.
     pub(super) fn render(&self, row: &Row) -> Option<Value> {
-        self.fill(&self.json, row)
+        self.render_in(row, row.unit)
+    }
+
+    /// Works like [`render`](Self::render), but reads the amount in this unit.
+    pub(super) fn render_in(&self, row: &Row, unit: Unit) -> Option<Value> {
+        self.fill(&self.json, row, unit)
     }
 
     /// Returns whether a result has the template's keys, and a value of the right type at each
@@ -62,10 +68,10 @@ impl Template {
 
     // Both functions are recursive. serde_json limits the depth of the template.
 
-    fn fill(&self, part: &Value, row: &Row) -> Option<Value> {
+    fn fill(&self, part: &Value, row: &Row, unit: Unit) -> Option<Value> {
         match part {
             Value::String(text) => match self.placeholders.get(text) {
-                Some(Placeholder::Amount) => row.amount.map(Value::from),
+                Some(Placeholder::Amount) => row.amount_in(unit).map(Value::from),
                 Some(Placeholder::Text(column)) => {
                     str::from_utf8(row.cell(*column)).ok().map(Value::from)
                 }
@@ -73,12 +79,12 @@ impl Template {
             },
             Value::Array(elements) => elements
                 .iter()
-                .map(|element| self.fill(element, row))
+                .map(|element| self.fill(element, row, unit))
                 .collect(),
             Value::Object(members) => {
                 let filled = members
                     .iter()
-                    .map(|(name, member)| Some((name, self.fill(member, row)?)));
+                    .map(|(name, member)| Some((name, self.fill(member, row, unit)?)));
                 filled.collect()
             }
             _ => Some(part.clone()),

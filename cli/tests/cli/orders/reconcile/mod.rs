@@ -1,5 +1,6 @@
 //! `reconcile` after an outage of the provider.
 
+mod amounts;
 mod export;
 mod outage;
 mod records;

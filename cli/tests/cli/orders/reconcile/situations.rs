@@ -103,6 +103,7 @@ async fn an_export_of_a_partial_outage_is_trusted_as_far_as_it_is_proved() {
         outage.rows.clone(),
         outage.edited(|row| row.reference.truncate(32)),
         outage.edited(|row| row.amount = "9,00"),
+        outage.edited(|row| row.amount = "9"),
         [&outage.rows[..], &outage.rows].concat(),
     ] {
         assert_eq!(outage.plan(&rows), COMPLETE);
@@ -118,7 +119,7 @@ async fn an_export_of_a_partial_outage_is_trusted_as_far_as_it_is_proved() {
             "filtered by status",
         ),
         (staging, NO_RESULTS),
-        (outage.edited(|row| row.amount = "9"), NO_RESULTS),
+        (outage.edited(|row| row.amount = "90"), NO_RESULTS),
         (Vec::new(), NO_KEYS),
     ] {
         outage.expect_rejection(&rows, reason).await;
