@@ -126,3 +126,33 @@ async fn any_time_in_the_finer_unit_overwrites_the_coarser_one() {
         put(&mut trials, NOW, ours * 1_000, Applied).await;
     }
 }
+
+#[tokio::test]
+async fn after_the_state_is_sent_again_the_failed_message_adds_its_amount_once() {
+    let lab = Lab::new().await;
+    let tables = lab.tables.clone();
+    let service = lab.idempotency().sqs(move |message: Message<(u64, u64)>| {
+        let (version, amount) = message.body;
+        let add = || {
+            let account = lambda_idempotency::Update::of(&tables.accounts).key("id", "a");
+            Transaction::new().write(account.increment("balance", amount))
+        };
+        let item = json!({ "id": "p", "version": version });
+        let put = add().put_if_newer(&tables.payments, item, "version");
+        ready(Ok(put.if_stale(add())))
+    });
+    let state = (NOW + 120) * 1_000;
+    for (id, version, amount, fails) in [
+        ("first", NOW * 1_000, 10, false),
+        ("in-seconds", NOW + 60, 10, true),
+        ("state", state, 0, false),
+        ("in-seconds", NOW + 60, 10, false),
+        ("in-seconds", NOW + 60, 10, false),
+    ] {
+        let message = batch([Record::new(id, json!([version, amount]))]);
+        assert_eq!(lab.failures(&service, message).await == [id], fails, "{id}");
+    }
+    assert_eq!(lab.balance("a").await, 20);
+    let item = lab.item(&lab.tables.payments, "p").await.unwrap();
+    assert_eq!(item["version"], crate::support::number(state));
+}
