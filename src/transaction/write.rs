@@ -11,7 +11,7 @@ use std::sync::Arc;
 use aws_sdk_dynamodb::types::{Put, ReturnValuesOnConditionCheckFailure, TransactWriteItem};
 
 use super::amounts::Amounts;
-use super::expression::{operands, parse_condition, parse_update};
+use super::expression::{SyntaxError, operands, parse_condition, parse_update};
 use super::item::Item;
 
 /// One write of a [`Transaction`](crate::Transaction).
@@ -151,10 +151,15 @@ impl Write {
             error = checked.err().map(|error| error.to_string());
             needs_stored_item = operands::compares_amount(&condition.root, values);
         }
-        if let Some(Ok(actions)) = update.map(parse_update)
-            && let Err(wrong) = operands::check_actions(&actions, values)
-        {
-            error.get_or_insert_with(|| wrong.to_string());
+        match &update.map(parse_update) {
+            Some(Ok(actions)) if let Err(wrong) = operands::check_actions(actions, values) => {
+                error.get_or_insert_with(|| wrong.to_string());
+            }
+            // Emulators accept this mistake, so no test would find it.
+            Some(Err(wrong @ SyntaxError::SeveralSigns)) => {
+                error.get_or_insert_with(|| format!("the update expression {wrong}"));
+            }
+            _ => {}
         }
         if needs_stored_item {
             write.ask_for_the_stored_item();

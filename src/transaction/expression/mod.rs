@@ -5,7 +5,8 @@
 //! checks the types of the values in any write. The stricter rules for an `Update` are in `update`,
 //! and `failed_condition` judges a condition that DynamoDB has found to be false.
 //!
-//! An expression of the SDK that can't be parsed is sent unchecked, and DynamoDB's answer counts.
+//! An expression of the SDK that can't be parsed is sent unchecked, and DynamoDB's answer counts. The
+//! exception is an assignment with several signs.
 //!
 //! The test kit uses this module, too. It is not part of the public API.
 

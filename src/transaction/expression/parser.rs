@@ -264,7 +264,14 @@ impl<'a> Parser<'a> {
             return Ok(left);
         };
         self.advance();
-        Ok(Operand::Arithmetic(sign, Box::new([left, self.operand()?])))
+        let terms = [left, self.operand()?];
+        let is_nested = terms
+            .iter()
+            .any(|term| matches!(term, Operand::Arithmetic(..)));
+        if is_nested || matches!(self.next.kind, TokenKind::Sign(_)) {
+            return Err(SyntaxError::SeveralSigns);
+        }
+        Ok(Operand::Arithmetic(sign, Box::new(terms)))
     }
 }
 

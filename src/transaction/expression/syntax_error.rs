@@ -49,6 +49,7 @@ pub enum SyntaxError<'a> {
     NoClause,
     RepeatedKeyword(&'a str),
     MalformedAction(Clause),
+    SeveralSigns,
 }
 
 impl fmt::Display for SyntaxError<'_> {
@@ -156,6 +157,11 @@ impl fmt::Display for SyntaxError<'_> {
             Self::RepeatedKeyword(keyword) => {
                 write!(f, "begins with {keyword:?}, which the method adds itself; leave it out")
             }
+            Self::SeveralSigns => write!(
+                f,
+                "has more than one `+` or `-` in an assignment, which DynamoDB refuses even with \
+                 parentheses; add up your values in the handler; {AS_A_NAME}"
+            ),
             Self::MalformedAction(clause) => {
                 let form = match clause {
                     Clause::Set => "`attribute = value`, with at most one `+` or `-` in the value",

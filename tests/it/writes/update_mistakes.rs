@@ -38,6 +38,50 @@ fn list_append_is_refused_inside_another_function() {
 }
 
 #[tokio::test]
+async fn an_assignment_with_two_signs_is_refused_by_the_crate_and_the_sandbox() {
+    const ADVICE: &str = "add up your values in the handler";
+    let sandbox = lambda_idempotency_testing::Sandbox::builder().table("stock", ["id"]);
+    let sandbox = sandbox.start_embedded().await.unwrap();
+    for (value, is_valid) in [
+        ("(n + :v) - :v", false),
+        ("n + (:v - :v)", false),
+        ("n + :v - :v", false),
+        ("(n + :v - :v + :v)", false),
+        ("(if_not_exists(n, :v) + :v) - :v", false),
+        ("(n - :v)", true),
+        ("n + :v, m = n - :v", true),
+    ] {
+        let expression = format!("SET n = {value}");
+        let of_the_sdk = types::Update::builder()
+            .table_name("stock")
+            .key("id", text("p"))
+            .update_expression(&expression)
+            .expression_attribute_values(":v", number(1));
+        let own = update().set(format!("n = {value}")).value(":v", 1);
+        for write in [Write::from(own), of_the_sdk.build().unwrap().into()] {
+            if is_valid {
+                Transaction::new().write(write).validate().unwrap();
+            } else {
+                assert_refused(write, ADVICE);
+            }
+        }
+
+        let item = serde_json::json!({ "id": "p", "n": 1 });
+        sandbox.seed("stock", [item]).await.unwrap();
+        let plain = sandbox.client().update_item().table_name("stock");
+        let plain = plain.key("id", text("p")).update_expression(expression);
+        let sent = plain.expression_attribute_values(":v", number(1)).send();
+        match sent.await {
+            Ok(_) => assert!(is_valid, "{value}"),
+            Err(error) => assert!(
+                !is_valid && format!("{error:?}").contains(ADVICE),
+                "{value}"
+            ),
+        }
+    }
+}
+
+#[tokio::test]
 async fn the_store_accepts_each_type_of_operand_that_is_valid() {
     assert_that_the_store_agrees(true).await;
 }
