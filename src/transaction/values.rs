@@ -15,12 +15,8 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use super::item::Item;
 use crate::json::Exact;
 
-/// The deepest nesting of lists and maps in an attribute of an item.
+/// The deepest nesting of lists and maps in an attribute of an item, or in a value of an expression.
 const MAX_NESTING: usize = 31;
-
-/// The deepest nesting of lists and maps in a value of an expression, which may be only compared
-/// and never stored.
-const MAX_NESTING_IN_EXPRESSION: usize = MAX_NESTING + 1;
 
 /// The size limit of a partition key. Sort keys have a lower limit, but the crate does not know
 /// which attribute is the sort key, so DynamoDB has to check that.
@@ -35,13 +31,13 @@ const POWERS: std::ops::RangeInclusive<i128> = -129..=126;
 /// Checks that an item has no attribute name or value that DynamoDB rejects. The error says which
 /// attribute is wrong, and why.
 pub(crate) fn check_item(item: &Item) -> Result<(), String> {
-    check(item, "attribute", MAX_NESTING)
+    check(item, "attribute")
 }
 
 /// Checks that DynamoDB accepts the values of an expression's placeholders, such as `:n`. The error
 /// says which value is wrong, and why.
 pub(crate) fn check_expression_values(values: &Item) -> Result<(), String> {
-    check(values, "value", MAX_NESTING_IN_EXPRESSION)
+    check(values, "value")
 }
 
 /// Checks that the primary key of an update, delete or condition check has one or two attributes,
@@ -88,12 +84,12 @@ pub(crate) fn check_key_attribute(name: &str, value: &AttributeValue) -> Result<
     }
 }
 
-fn check(item: &Item, noun: &str, nesting: usize) -> Result<(), String> {
+fn check(item: &Item, noun: &str) -> Result<(), String> {
     for (name, value) in item {
         if name.is_empty() {
             return Err(format!("an {noun} has an empty name"));
         }
-        if let Some(fault) = fault(value, nesting) {
+        if let Some(fault) = fault(value, MAX_NESTING) {
             return Err(format!("the {noun} {name:?} {fault}"));
         }
     }

@@ -238,7 +238,7 @@ async fn an_expression_that_is_wrong_names_the_writes_that_may_be_the_cause() {
 }
 
 #[tokio::test]
-async fn a_value_that_an_expression_compares_may_be_nested_one_level_more() {
+async fn a_value_of_an_expression_may_be_nested_as_deeply_as_an_attribute() {
     let update = |levels| {
         let update = Update::builder()
             .table_name("accounts")
@@ -247,8 +247,8 @@ async fn a_value_that_an_expression_compares_may_be_nested_one_level_more() {
             .expression_attribute_values(":n", nested(levels));
         Transaction::new().write(update.build().unwrap())
     };
-    assert!(update(32).validate().is_ok());
-    let error = update(33).validate().unwrap_err().to_string();
+    assert!(update(31).validate().is_ok());
+    let error = update(32).validate().unwrap_err().to_string();
     assert!(
         error.contains("write 1 of 1 (update on \"accounts\")"),
         "{error}"
