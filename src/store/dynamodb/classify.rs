@@ -230,16 +230,16 @@ fn is_connect_error(error: &dyn StdError) -> bool {
 }
 
 /// Returns whether DynamoDB reports that this very request can never succeed.
-pub(super) fn is_impossible(code: Option<&str>) -> bool {
-    matches!(
-        code,
-        Some(
-            "ValidationException"
-                | "ItemCollectionSizeLimitExceededException"
-                | "SerializationException"
-                | "RequestEntityTooLarge"
-        )
-    )
+pub(super) fn is_impossible<E: ProvideErrorMetadata>(error: &SdkError<E, HttpResponse>) -> bool {
+    match error.code() {
+        // A disabled KMS key has this code, too, but that is a failure of the table.
+        Some("ValidationException") => !error.message().is_some_and(|text| text.starts_with("KMS")),
+        Some("ItemCollectionSizeLimitExceededException" | "SerializationException") => true,
+        // The answer to a request that is too large has no code.
+        _ => error
+            .raw_response()
+            .is_some_and(|response| response.status().as_u16() == 413),
+    }
 }
 
 /// Returns the answer for a canceled transaction, or `None` if its reasons do not explain it.

@@ -119,12 +119,11 @@ impl DynamoDbStore {
             }
         }
         let code = error.code().map(str::to_owned);
+        let is_impossible = classify::is_impossible(&error);
         let error = classify::store_error(&self.commit_context([request]), error);
         match code.as_deref() {
             Some("IdempotentParameterMismatchException") => CommitAnswer::TokenReused(error),
-            code if classify::is_impossible(code) => {
-                CommitAnswer::Impossible { write: None, error }
-            }
+            _ if is_impossible => CommitAnswer::Impossible { write: None, error },
             _ => CommitAnswer::Failed(error),
         }
     }

@@ -101,7 +101,7 @@ pub(super) fn describe(code: &str, message: Option<&str>, may_be_record_key: boo
     let Some(message) = message else {
         return format!("{code}{}", advice_on_code(code, ""));
     };
-    if CODES_WITHOUT_ITEMS.contains(&code) || code.starts_with("KMS") {
+    if CODES_WITHOUT_ITEMS.contains(&code) {
         let advice = advice_on_code(code, message);
         return format!("{code}: {}{advice}", before_quotation(message));
     }
@@ -172,7 +172,6 @@ fn advice_on_code(code: &str, message: &str) -> &'static str {
             "; check the table's name, Region and account, and that it is active"
         }
         "InaccessibleEncryptionCredentialsException" => UNUSABLE_KMS_KEY,
-        _ if code.starts_with("KMS") => UNUSABLE_KMS_KEY,
         _ => "",
     }
 }

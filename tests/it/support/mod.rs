@@ -1,6 +1,7 @@
 //! Shared parts of the tests: a store, a wire to it that can break, a clock that only moves by
 //! hand, messages, and a small bank to count effects in.
 
+mod answers;
 mod bank;
 mod child;
 mod drive;
@@ -16,6 +17,7 @@ mod tables;
 mod told;
 mod wrapped;
 
+pub use answers::unusable_kms_key;
 pub use bank::{Bank, Payment, pay};
 pub use child::is_child_with;
 pub use drive::drive;

@@ -220,6 +220,28 @@ async fn only_a_failure_of_the_store_slows_the_worker_down() -> Result<(), TestE
 }
 
 #[tokio::test]
+async fn an_unusable_kms_key_slows_the_worker_down() -> Result<(), TestError> {
+    use lambda_idempotency::{Claim, Transaction};
+    for claim in [Claim::First, Claim::AtCommit, Claim::ByVersion] {
+        for fault in crate::support::unusable_kms_key() {
+            let (lab, logs) = (start().await, Logs::listen());
+            lab.send_to(QUEUE, &numbers(1));
+            for operation in ["PutItem", "TransactWriteItems"] {
+                lab.wire().always(operation, fault.clone());
+            }
+            let store = async |message: Message<u32>| {
+                let item = serde_json::json!({ "id": "a", "version": message.body });
+                Ok(Transaction::new().put_if_newer("items", item, "version"))
+            };
+            let service = lab.idempotency().claim(claim).build()?.sqs(store);
+            drain(&lab, service, QUEUE).await?;
+            assert!(logs.text().contains("the worker pauses"), "{claim:?}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_failure_of_dynamodb_that_a_handler_returns_does_not_slow_the_worker_down()
 -> Result<(), TestError> {
     for is_of_run in [false, true] {

@@ -9,6 +9,7 @@ use serde_json::json;
 
 use crate::support::{
     Bank, COMMIT, Fault, Lab, Logs, Payment, Record, Reported, batch, one_payment, pay,
+    unusable_kms_key,
 };
 
 fn payments(count: usize) -> SqsBatch {
@@ -84,11 +85,18 @@ async fn a_forbidden_kms_key_is_distinguished_from_a_table() {
     let told = told_of("AccessDeniedException", kms).await;
     assert!(told.contains("kms:Decrypt"), "{told}");
     assert!(!told.contains("dynamodb:"), "{told}");
-    for code in [
-        "KMSDisabledException",
-        "InaccessibleEncryptionCredentialsException",
-    ] {
-        let told = told_of(code, "the key is not usable").await;
+    let code = "InaccessibleEncryptionCredentialsException";
+    let told = told_of(code, "the key is not usable").await;
+    assert!(told.contains("is enabled"), "{told}");
+}
+
+#[tokio::test]
+async fn an_unusable_kms_key_is_a_failure_of_the_store() {
+    for fault in unusable_kms_key() {
+        let lab = Lab::new().await;
+        lab.store_fails(&fault);
+        let report = not_claimed(&lab, lab.store(), Reason::Store).await;
+        let told = report.error.unwrap();
         assert!(told.contains("is enabled"), "{told}");
     }
 }

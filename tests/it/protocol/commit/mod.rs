@@ -8,7 +8,9 @@ use aws_sdk_dynamodb::types::AttributeValue;
 use lambda_idempotency::{Clock as _, Done, ErrorKind, Transaction};
 use serde_json::{Value, json};
 
-use crate::support::{Bank, CALL, COMMIT, Fault, Lab, Paid, Record, Step, batch, pay, text};
+use crate::support::{
+    Bank, CALL, COMMIT, Fault, Lab, Paid, Record, Step, batch, pay, text, unusable_kms_key,
+};
 
 fn paid() -> Done<String> {
     Done::Completed("paid".to_owned())
@@ -241,10 +243,7 @@ async fn an_impossible_commit_is_named_and_leaves_nothing() {
             Fault::code("ItemCollectionSizeLimitExceededException"),
             "the transaction",
         ),
-        (
-            Fault::Answer(413, json!({"__type": "RequestEntityTooLarge"})),
-            "the transaction",
-        ),
+        (Fault::Answer(413, json!({})), "the transaction"),
     ] {
         let lab = Lab::new().await;
         lab.wire.next(COMMIT, fault.clone());
@@ -261,12 +260,12 @@ async fn an_impossible_commit_is_named_and_leaves_nothing() {
 
 #[tokio::test]
 async fn a_commit_that_the_store_refuses_for_good_leaves_nothing() {
-    for fault in [
-        Fault::code("AccessDeniedException"),
-        Fault::code("ResourceNotFoundException"),
-        Fault::code("UnrecognizedClientException"),
-        Fault::Answer(400, json!({"__type": "KMSDisabledException"})),
-    ] {
+    let codes = [
+        "AccessDeniedException",
+        "ResourceNotFoundException",
+        "UnrecognizedClientException",
+    ];
+    for fault in codes.map(Fault::code).into_iter().chain(unusable_kms_key()) {
         let lab = Lab::new().await;
         lab.wire.next(COMMIT, fault.clone());
         let error = lab.pay(&lab.idempotency()).await.unwrap_err();
