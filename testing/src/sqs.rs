@@ -226,16 +226,15 @@ impl SqsMessage {
         }
     }
 
-    /// Returns the message after a redrive by SQS, with a new message id, deduplication id and
-    /// sender id.
+    /// Returns the message after a redrive by SQS, with a new message id and sender id. Its
+    /// deduplication id is the message id from before the redrive.
     pub(crate) fn moved(&self) -> Self {
-        let mut copy = self.queued_again();
-        for name in ["MessageDeduplicationId", "SenderId"] {
-            if self.record["attributes"][name].is_string() {
-                copy = copy.system_attribute(name, next_id());
-            }
+        let copy = self.clone().dead_lettered().queued_again();
+        if self.record["attributes"]["SenderId"].is_string() {
+            copy.system_attribute("SenderId", next_id())
+        } else {
+            copy
         }
-        copy
     }
 
     /// Adds a message attribute: a string or a number.

@@ -138,7 +138,7 @@ async fn work_that_is_done_again_for_a_key_sends_a_new_message() -> Tested {
     let shop = service(builder(&lab).retention(Duration::from_hours(24)), place);
     let order = orders(1);
     for _ in 0..2 {
-        lab.fail(SEND, denied());
+        lab.fail(SEND, denied_by_sqs());
         lab.deliver(&shop, &order)
             .await
             .assert_all(Outcome::Completed);

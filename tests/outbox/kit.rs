@@ -54,6 +54,12 @@ async fn a_name_for_a_url_and_a_body_of_another_type_are_errors() {
 async fn the_queues_refuse_what_sqs_refuses() {
     const INVALID: &str = "InvalidParameterValue";
     let one = || Entry::builder().id("a").message_body("1");
+    let in_a_group = |id| {
+        one()
+            .id(id)
+            .message_group_id("g")
+            .message_deduplication_id(id)
+    };
     let value = |kind: &str| {
         MessageAttributeValue::builder()
             .data_type(kind)
@@ -64,24 +70,34 @@ async fn the_queues_refuse_what_sqs_refuses() {
     let eleven = || (0..11).map(|number| number.to_string());
     let attributes = eleven().map(|name| (name, value("String"))).collect();
     let mistakes = [
-        (MAIL, vec![], "EmptyBatchRequest"),
+        (MAIL, vec![], "AWS.SimpleQueueService.EmptyBatchRequest"),
         (
             MAIL,
             eleven().map(|id| one().id(id)).collect(),
-            "TooManyEntriesInBatchRequest",
+            "AWS.SimpleQueueService.TooManyEntriesInBatchRequest",
         ),
-        (MAIL, vec![one().id("a.b")], "InvalidBatchEntryId"),
-        (MAIL, vec![one(), one()], "BatchEntryIdsNotDistinct"),
+        (
+            MAIL,
+            vec![one().id("a.b")],
+            "AWS.SimpleQueueService.InvalidBatchEntryId",
+        ),
+        (
+            MAIL,
+            vec![one(), one()],
+            "AWS.SimpleQueueService.BatchEntryIdsNotDistinct",
+        ),
         (
             MAIL,
             vec![one().id("b").message_body("x".repeat(1 << 20)), one()],
-            "BatchRequestTooLong",
+            "AWS.SimpleQueueService.BatchRequestTooLong",
         ),
+        (FIFO, vec![one().message_deduplication_id("d")], INVALID),
         (
             FIFO,
-            vec![one().message_deduplication_id("d")],
-            "MissingParameter",
+            vec![in_a_group("a"), in_a_group("b").message_body("")],
+            INVALID,
         ),
+        (MAIL, vec![one().message_body("")], "EmptyValue"),
         (FIFO, vec![one().message_group_id("g")], INVALID),
         (
             MAIL,

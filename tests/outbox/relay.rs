@@ -133,7 +133,7 @@ async fn a_row_that_another_relay_has_deleted_is_not_created_again() -> Tested {
     let lab = start().await;
     leave(&lab, |order| place(order).send("mail", order)).await;
     lab.advance(61 * SECOND);
-    lab.fail(SEND, denied());
+    lab.fail(SEND, denied_by_sqs());
     lab.fail(SHRINK, Fault::Stall);
     let mut first = pin!(sweep(&lab));
     assert!(lab.wire().run(first.as_mut()).await.is_err());
@@ -159,13 +159,13 @@ async fn a_waiting_row_is_a_warning_and_after_ten_minutes_an_error() -> Tested {
     let (lab, logs) = (start().await, Logs::listen());
     seed(&lab, [due_row(&lab, 1, MAIL)]).await?;
     lab.advance(599 * SECOND);
-    lab.fail(SEND, denied());
+    lab.fail(SEND, denied_by_sqs());
     assert_eq!(sweep(&lab).await?, 0);
     assert_eq!(logs.levels(), [Level::WARN]);
     for (id, time) in [(2, SECOND), (3, Duration::from_hours(13 * 24))] {
         lab.advance(time);
         seed(&lab, [due_row(&lab, id, SHIPPING)]).await?;
-        lab.fail(SEND, denied());
+        lab.fail(SEND, denied_by_sqs());
         let error = sweep(&lab).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Undone);
         assert_says(error, &[&id_of(1), MAIL, "AccessDenied", "sqs:SendMessage"]);
@@ -221,7 +221,7 @@ async fn two_functions_share_a_relay_and_use_one_name_for_two_queues() -> Tested
         let builder = lab
             .idempotency()
             .outbox(lab.outbox().queue("shipping", url));
-        lab.fail(SEND, denied());
+        lab.fail(SEND, denied_by_sqs());
         complete(&lab, &service(builder, place), 1).await;
     }
     lab.relay().await?;
@@ -260,7 +260,7 @@ async fn an_overloaded_table_or_queue_is_asked_again() -> Tested {
         ("Scan", Fault::Throttled),
         ("Scan", Fault::OverCapacity),
         ("Scan", Fault::Silence(5 * SECOND)),
-        (SEND, Fault::code("KmsThrottled")),
+        (SEND, Fault::code("KMS.ThrottlingException")),
         (SEND, Fault::ServerError),
         (SEND, Fault::Answer(200, entry)),
         (REMOVE, Fault::ServerError),

@@ -134,7 +134,7 @@ async fn a_queue_that_is_down_gets_one_request_and_holds_up_no_other() -> Tested
         });
         mails.send("shipping", order)
     });
-    lab.fail(SEND, denied());
+    lab.fail(SEND, denied_by_sqs());
     assert_eq!(
         operations(&complete(&lab, &shop, 1).await),
         [SEND, SEND, SHRINK]
@@ -209,7 +209,7 @@ async fn a_failure_changes_no_outcome_and_is_logged_without_the_message() {
             Level::WARN,
             [FIFO, "HTTP status 503"],
         ),
-        (SEND, denied(), Level::WARN, [FIFO, "AccessDenied"]),
+        (SEND, denied_by_sqs(), Level::WARN, [FIFO, "AccessDenied"]),
         (SEND, Fault::Reset, Level::WARN, [FIFO, "left to the relay"]),
         (
             SEND,

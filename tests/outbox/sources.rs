@@ -116,7 +116,7 @@ async fn an_http_request_sends_once_and_is_answered_while_the_queue_is_down() ->
                 .returning(reply))
         });
     let service = service.scope(Scope::anonymous());
-    lab.fail(SEND, denied());
+    lab.fail(SEND, denied_by_sqs());
     for status in [202, 201, 201, 500] {
         let key = format!("8e03978e-40d5-43e8-bc93-6894a57f9{status}");
         let request = http::Request::post("/").header("idempotency-key", key);
@@ -140,7 +140,7 @@ async fn the_id_of_a_row_does_not_name_the_owner_of_its_record() -> Tested {
     let lab = start().await;
     let idempotency = builder(&lab).retention(Retention::days(1)).build()?;
     let key = CallKey::powertools_python("f", "o-1")?;
-    lab.fail(SEND, denied());
+    lab.fail(SEND, denied_by_sqs());
     let (deadline, work) = (lab.now() + 30 * SECOND, async |_| Ok(place(1)));
     idempotency.run(key, &(), deadline, work).await?;
     let row = rows(&lab).await.remove(0);

@@ -119,6 +119,13 @@ pub async fn rows(lab: &Sandbox) -> Vec<Value> {
     lab.items(Sandbox::OUTBOX_TABLE).await.unwrap()
 }
 
+pub fn denied_by_sqs() -> Fault {
+    Fault::Answer(
+        403,
+        serde_json::json!({ "__type": "AccessDenied", "message": "injected" }),
+    )
+}
+
 pub fn denied() -> Fault {
     Fault::code("AccessDeniedException")
 }

@@ -21,7 +21,10 @@ async fn all_copies_of_a_message_ask_for_one_durable_execution() {
     let endpoint = Endpoint::new(|_, number| match number {
         0 => LOST,
         1 | 2 => (202, String::new()),
-        _ => error("DurableExecutionAlreadyStartedException", "another payload"),
+        _ => (
+            409,
+            error("DurableExecutionAlreadyStartedException", "another payload").1,
+        ),
     });
     // Later versions would follow the proxy variables of whoever runs the test.
     #[allow(deprecated)]

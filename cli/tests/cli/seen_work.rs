@@ -108,7 +108,9 @@ fn a_redrive_that_stops_early_has_left_its_notes() {
 #[test]
 fn a_note_that_is_denied_is_told() {
     let mut queues = with_record("payments#p", DAY);
-    queues.faults.insert("PutItem", error("AccessDenied", "no"));
+    queues
+        .faults
+        .insert("PutItem", error("AccessDeniedException", "no"));
     let (told, _) = run_on(queues, REDRIVE);
     told.expect(3, &["dynamodb:PutItem", "the next redrive moves"]);
 }

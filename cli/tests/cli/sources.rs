@@ -334,7 +334,10 @@ fn messages_that_came_through_another_dead_letter_queue_need_consent() {
     let mut queues = shared("c");
     let narrow_role = Endpoint::reading(move |operation, _, request| {
         match operation == LIST && request["QueueUrl"] != "http://127.0.0.1/1/dead" {
-            true => error("QueueDoesNotExist", "or you do not have access to it"),
+            true => error(
+                "AWS.SimpleQueueService.NonExistentQueue",
+                "or you do not have access to it",
+            ),
             false => queues.answer(operation, request),
         }
     });

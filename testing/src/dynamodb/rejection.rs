@@ -89,7 +89,7 @@ impl fmt::Display for ExpressionError<'_> {
             Self::FunctionName(name) => write!(f, "Invalid function name; function: {name}"),
             Self::UndefinedName(name) => write!(
                 f,
-                "An expression attribute name used in expression is not defined; attribute name: {name}"
+                "An expression attribute name used in the document path is not defined; attribute name: {name}"
             ),
             Self::UndefinedValue(value) => write!(
                 f,

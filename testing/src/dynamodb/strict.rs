@@ -35,20 +35,25 @@ impl HttpClient for Strict<SharedHttpClient> {
 
 impl HttpConnector for Strict<SharedHttpConnector> {
     fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
-        let Err(message) = check(request.body().bytes().unwrap_or_default(), &self.schemas) else {
-            return self.inner.call(request);
+        // A body that is not JSON passes these checks, and the emulator reports the error.
+        let body = request.body().bytes().unwrap_or_default();
+        let body: Value = serde_json::from_slice(body).unwrap_or_default();
+        let rejection = match check(&body, &self.schemas) {
+            Ok(()) => cancellation(&body, &self.schemas),
+            Err(message) => {
+                let code = "com.amazon.coral.validate#ValidationException";
+                Some(json!({ "__type": code, "message": message }))
+            }
         };
-        let code = "com.amazon.coral.validate#ValidationException";
-        HttpConnectorFuture::ready(response(
-            400,
-            &json!({ "__type": code, "message": message }),
-        ))
+        match rejection {
+            Some(error) => HttpConnectorFuture::ready(response(400, &error)),
+            None => self.inner.call(request),
+        }
     }
 }
 
-fn check(body: &[u8], schemas: &Schemas) -> Result<(), String> {
-    // A body that is not JSON passes these checks, and the emulator reports the error.
-    let request: Value = serde_json::from_slice(body).unwrap_or_default();
+/// Checks what DynamoDB rejects for a whole request.
+fn check(request: &Value, schemas: &Schemas) -> Result<(), String> {
     if request["ClientRequestToken"] == "" {
         return Err("Value at 'clientRequestToken' failed to satisfy constraint: Member must have length greater than or equal to 1".to_owned());
     }
@@ -58,21 +63,44 @@ fn check(body: &[u8], schemas: &Schemas) -> Result<(), String> {
         .flat_map(|tables| tables.values());
     for action in actions(&request["TransactItems"])
         .chain(reads)
-        .chain([&request])
+        .chain([request])
     {
         expressions::check(action).map_err(|rejection| rejection.to_string())?;
-        if let Some(schema) = action["TableName"]
-            .as_str()
-            .and_then(|table| schemas.get(table))
-        {
-            check_index_keys(action, schema)?;
-        }
     }
+    check_action(request, schemas)?;
     for (table, schema) in schemas {
         actions(&request["RequestItems"][table])
             .try_for_each(|action| check_index_keys(action, schema))?;
     }
     Ok(())
+}
+
+/// Returns the error of a transaction that DynamoDB cancels, with a reason for each action.
+fn cancellation(request: &Value, schemas: &Schemas) -> Option<Value> {
+    let reason = |action| match check_action(action, schemas) {
+        Ok(()) => json!({ "Code": "None" }),
+        Err(message) => json!({ "Code": "ValidationError", "Message": message }),
+    };
+    let reasons = Vec::from_iter(actions(&request["TransactItems"]).map(reason));
+    let codes = Vec::from_iter(reasons.iter().filter_map(|reason| reason["Code"].as_str()));
+    codes.iter().any(|code| *code != "None").then(|| {
+        let message = format!(
+            "Transaction cancelled, please refer cancellation reasons for specific reasons [{}]",
+            codes.join(", ")
+        );
+        json!({
+            "__type": "com.amazonaws.dynamodb.v20120810#TransactionCanceledException",
+            "Message": message,
+            "CancellationReasons": reasons,
+        })
+    })
+}
+
+fn check_action(action: &Value, schemas: &Schemas) -> Result<(), String> {
+    let schema = action["TableName"]
+        .as_str()
+        .and_then(|table| schemas.get(table));
+    schema.map_or(Ok(()), |schema| check_index_keys(action, schema))
 }
 
 /// Returns the actions in the list of a transaction or a batch.

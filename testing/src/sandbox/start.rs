@@ -44,8 +44,9 @@ impl SandboxBuilder {
     /// | --- | --- |
     /// | Errors | Error messages can differ. |
     /// | Sizes | It may accept an attribute name over 64 KB, or expression values over 2 MB. It may accept an index key that is too long if the value comes from PartiQL, `if_not_exists` or another attribute. |
+    /// | Missing items | An `UpdateItem` with only `REMOVE` or `DELETE` creates its item. DynamoDB creates none. |
     /// | Number sets | It compares the numbers in a set as strings. |
-    /// | PartiQL | There is no `EXISTS` and no pagination. `SET a = b` stores the string `"b"`. |
+    /// | PartiQL | There is no `EXISTS`. `SET a = b` stores the string `"b"`. |
     /// | Reads | Every read is consistent, even that of an index, and no page of results ends early. |
     /// | Keys and indexes | Only the indexes that you add exist, and they hold all attributes. A key has at most two attributes, which are strings or numbers. |
     /// | Load | Partitions have no size or throughput limits. Conflicts and throttling occur only as injected faults. |

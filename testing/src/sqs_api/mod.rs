@@ -161,7 +161,7 @@ impl SqsApi {
             _ => {
                 self.state().has_met_unknown_operation = true;
                 let message = format!("the SQS of a sandbox does not know {operation}");
-                error("UnsupportedOperation", &message)
+                error("AWS.SimpleQueueService.UnsupportedOperation", &message)
             }
         }
     }
@@ -222,18 +222,28 @@ impl SqsApi {
         }
         let url = body["QueueUrl"].as_str().unwrap_or_default();
         let are_dead = Request::to_sqs("SendMessageBatch", body) == Request::Queue;
+        let check = |entry: &Value| {
+            // Do not validate a dead letter that the library has moved. Its contents come from the
+            // test, which may use values that SQS would never deliver.
+            let is_moved =
+                are_dead && entry["MessageAttributes"][Delivery::IDENTITY_ATTRIBUTE].is_object();
+            if is_moved {
+                return None;
+            }
+            rejections::check_entry(entry, is_fifo(body))
+        };
+        // A FIFO queue rejects the whole request for one invalid entry.
+        if is_fifo(body)
+            && let Some((_, message)) = entries.iter().find_map(check)
+        {
+            return error(rejections::INVALID, message);
+        }
         let mut taken = Vec::new();
         let mut failed = Vec::new();
         let mut state = self.state();
         for entry in entries {
             let id = &entry["Id"];
-            // Do not validate a dead letter that the library has moved. Its contents come from the
-            // test, which may use values that SQS would never deliver.
-            let is_moved =
-                are_dead && entry["MessageAttributes"][Delivery::IDENTITY_ATTRIBUTE].is_object();
-            if !is_moved
-                && let Some((code, message)) = rejections::check_entry(entry, is_fifo(body))
-            {
+            if let Some((code, message)) = check(entry) {
                 failed.push(rejected(id, code, message));
                 continue;
             }

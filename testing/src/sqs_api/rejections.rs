@@ -10,7 +10,7 @@ const MAX_ENTRIES: usize = 10;
 const MAX_ATTRIBUTES: usize = 10;
 const MAX_BYTES: usize = 1024 * 1024;
 
-const INVALID: &str = "InvalidParameterValue";
+pub(super) const INVALID: &str = "InvalidParameterValue";
 
 /// The code of an error, and its message.
 pub(super) type Rejection = (&'static str, &'static str);
@@ -20,20 +20,32 @@ pub(super) fn check_request(entries: &[Value], is_fifo: bool) -> Option<Rejectio
     let ids: HashSet<&str> = entries.iter().map(|entry| text(&entry["Id"])).collect();
     let one_lacks = |name| entries.iter().any(|entry| entry.get(name).is_none());
     Some(if entries.is_empty() {
-        ("EmptyBatchRequest", "a request needs an entry")
+        (
+            "AWS.SimpleQueueService.EmptyBatchRequest",
+            "a request needs an entry",
+        )
     } else if entries.len() > MAX_ENTRIES {
-        ("TooManyEntriesInBatchRequest", "the limit is 10 entries")
+        (
+            "AWS.SimpleQueueService.TooManyEntriesInBatchRequest",
+            "the limit is 10 entries",
+        )
     } else if !ids.iter().all(|id| is_name(id, 80, b"-_")) {
         (
-            "InvalidBatchEntryId",
+            "AWS.SimpleQueueService.InvalidBatchEntryId",
             "an id has 1 to 80 letters, digits, - or _",
         )
     } else if ids.len() < entries.len() {
-        ("BatchEntryIdsNotDistinct", "two entries have one id")
+        (
+            "AWS.SimpleQueueService.BatchEntryIdsNotDistinct",
+            "two entries have one id",
+        )
     } else if entries.iter().map(bytes).sum::<usize>() > MAX_BYTES {
-        ("BatchRequestTooLong", "the limit is 1 MiB")
+        (
+            "AWS.SimpleQueueService.BatchRequestTooLong",
+            "the limit is 1 MiB",
+        )
     } else if is_fifo && one_lacks("MessageGroupId") {
-        ("MissingParameter", "a FIFO queue needs a MessageGroupId")
+        (INVALID, "a FIFO queue needs a MessageGroupId")
     } else if is_fifo && one_lacks("MessageDeduplicationId") {
         (INVALID, "this FIFO queue needs a MessageDeduplicationId")
     } else {
@@ -48,10 +60,12 @@ pub(super) fn check_entry(entry: &Value, is_fifo: bool) -> Option<Rejection> {
     let group = entry["MessageGroupId"].as_str();
     let copy = entry["MessageDeduplicationId"].as_str();
     let delays = 0..=if is_fifo { 0 } else { 900 };
-    Some(if !is_content(text(&entry["MessageBody"])) {
+    Some(if text(&entry["MessageBody"]).is_empty() {
+        ("EmptyValue", "the body is empty")
+    } else if !is_content(text(&entry["MessageBody"])) {
         (
             "InvalidMessageContents",
-            "the body is empty, or has a character that XML lacks",
+            "the body has a character that XML lacks",
         )
     } else if !group.into_iter().chain(copy).all(is_id) {
         (

@@ -35,12 +35,11 @@ impl Fault {
                 Self::code("RequestThrottled")
             }
             (Self::OverCapacity, _) => Self::code("ProvisionedThroughputExceededException"),
-            (Self::Throttled | Self::CanceledAt(..), 0) => Self::code("ThrottlingException"),
+            (Self::Throttled, _) | (Self::CanceledAt(..), 0) => Self::code("ThrottlingException"),
             (Self::CanceledAt(at, code), _) => {
                 Self::canceled_at(at.min(actions - 1), code, actions)
             }
             (Self::Conflict, 0) => Self::code("TransactionConflictException"),
-            (Self::Throttled, _) => Self::canceled_at(0, "ThrottlingError", actions),
             (Self::Conflict, _) => Self::canceled_at(0, "TransactionConflict", actions),
             (other, _) => other,
         }

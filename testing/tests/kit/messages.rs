@@ -202,7 +202,8 @@ fn a_fifo_message_keeps_a_deduplication_id_that_was_set_before() {
 }
 
 #[tokio::test]
-async fn a_fifo_dead_letter_has_its_id_as_its_deduplication_id() -> Result<(), TestError> {
+async fn a_fifo_dead_letter_has_its_id_as_its_deduplication_id_also_after_a_redrive()
+-> Result<(), TestError> {
     let lab = Sandbox::builder().start().await?;
     let service = lab
         .idempotency()
@@ -215,6 +216,19 @@ async fn a_fifo_dead_letter_has_its_id_as_its_deduplication_id() -> Result<(), T
         queue.dead_letters()[0].record(1)["attributes"]["MessageDeduplicationId"],
         poison.id()
     );
+
+    let letters = queue.dead_letters().to_vec();
+    queue.send(&letters);
+    let key = lambda_idempotency::Key::from_fn(|delivery| {
+        let id = delivery.system_attribute("MessageDeduplicationId");
+        id.map(str::to_owned)
+    });
+    let idempotency = lab.idempotency().consumer("c").build()?;
+    let as_text = |delivery: &lambda_idempotency::Delivery| Ok(delivery.body().to_owned());
+    let service = idempotency.sqs_with(as_text, async |_: Message<String>| Ok(()));
+    let delivered = queue.poll(&lab, &service.key(key)).await.unwrap();
+    let report = &delivered.reports()[0];
+    assert_eq!(report.record_id, Some(format!("c#{}", poison.id())));
     Ok(())
 }
 

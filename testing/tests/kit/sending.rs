@@ -82,8 +82,10 @@ async fn a_single_message_is_taken_or_rejected() -> Result<(), TestError> {
 #[tokio::test]
 async fn messages_that_stay_in_the_outbox_are_named() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
-        lab.wire()
-            .always("SendMessageBatch", Fault::code("QueueDoesNotExist"));
+        lab.wire().always(
+            "SendMessageBatch",
+            Fault::code("AWS.SimpleQueueService.NonExistentQueue"),
+        );
         let idempotency = lab
             .idempotency()
             .outbox(lab.outbox().queue("mail", MAIL))

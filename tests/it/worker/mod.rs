@@ -196,14 +196,10 @@ async fn a_missing_queue_or_permission_ends_the_worker() {
             "KMS.AccessDeniedException",
             "Allow kms:Decrypt",
         ),
-        (
-            "ReceiveMessage",
-            "AccessDeniedException",
-            "Allow sqs:ReceiveMessage",
-        ),
+        ("ReceiveMessage", "AccessDenied", "Allow sqs:ReceiveMessage"),
         (
             "DeleteMessageBatch",
-            "AccessDeniedException",
+            "AccessDenied",
             "Allow sqs:DeleteMessage",
         ),
     ] {

@@ -117,8 +117,9 @@ async fn a_key_of_an_index_that_is_too_long_is_not_taken_for_an_empty_one() {
     let lab = Lab::new().await;
     let said = "One or more parameter values were invalid: Size limit exceeded for Index Key coupon \
         Actual Size: 5028 bytes Max Size: 2048 bytes IndexName: by_coupon";
+    let reasons = json!([{ "Code": "None" }, { "Code": "ValidationError", "Message": said }, { "Code": "None" }]);
     let refusal =
-        json!({ "__type": "com.amazon.coral.validate#ValidationException", "message": said });
+        json!({ "__type": "TransactionCanceledException", "CancellationReasons": reasons });
     lab.wire
         .always("TransactWriteItems", Fault::Answer(400, refusal));
     let error = lab.pay(&lab.idempotency()).await.unwrap_err().to_string();

@@ -94,7 +94,7 @@ fn sweep_note(world: &World) -> Value {
 fn send(world: &mut World, body: &Value) -> Result<Value, &'static str> {
     let queue = body["QueueUrl"].as_str().unwrap();
     if world.broken == Some(queue) {
-        return Err("QueueDoesNotExist");
+        return Err("AWS.SimpleQueueService.NonExistentQueue");
     }
     let (mut taken, mut failed) = (Vec::new(), Vec::new());
     for entry in body["Entries"].as_array().unwrap() {

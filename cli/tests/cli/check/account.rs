@@ -107,7 +107,10 @@ fn a_resource_that_is_certainly_missing_fails() {
     ] {
         doctor_with(call, answer).expect(1, &["fail  LI037", &format!("{thing} does not exist")]);
     }
-    let hidden = error("QueueDoesNotExist", "or you do not have access to it");
+    let hidden = error(
+        "AWS.SimpleQueueService.NonExistentQueue",
+        "or you do not have access to it",
+    );
     doctor_with("dead", hidden).expect(3, &["not checked  pay from orders: dead-letter queue"]);
 }
 

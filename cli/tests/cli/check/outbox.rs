@@ -220,7 +220,11 @@ fn an_outbox_that_is_missing_or_unreadable_does_not_pass() {
             1,
             "table outbox does not exist",
         ),
-        ("AccessDenied", 3, "not checked  the outbox of shop"),
+        (
+            "AccessDeniedException",
+            3,
+            "not checked  the outbox of shop",
+        ),
     ] {
         let answer = Some(("DescribeTable", error(rejection, "no")));
         doctor_with(&[TABLE], "Batch", &[], answer).expect(code, &[said]);
