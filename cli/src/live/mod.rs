@@ -442,8 +442,11 @@ fn mapping(
     let destination = found
         .destination_config
         .and_then(|config| config.on_failure);
-    let kafka = found.self_managed_kafka_event_source_config;
-    let mode = kafka.and_then(|kafka| kafka.consumption_mode);
+    let own_cluster = found.self_managed_kafka_event_source_config;
+    let msk = found.amazon_managed_kafka_event_source_config;
+    let mode = own_cluster
+        .and_then(|config| config.consumption_mode)
+        .or_else(|| msk?.consumption_mode);
     let default_batch = Mapping::default_batch(matches!(source, Source::Queue(_)));
     Mapping {
         name: found.uuid.unwrap_or_default(),

@@ -175,14 +175,17 @@ async fn has_signs(
 ) -> Read<bool> {
     let stream = table.as_ref().map_err(Clone::clone)?.stream_specification();
     let [needed, unneeded] = Outbox::SIGNS;
+    let advice = settings.other_outbox(function.function_name().unwrap_or_default());
+    let may = async |action| {
+        let answer = may(clients, function, action, table).await;
+        answer.map_err(|why| Unread(format!("{why}; {advice}")))
+    };
     // The role alone can't tell, because SAM's `DynamoDBWritePolicy` allows the same actions.
     let may_be_ours = !stream.is_some_and(|stream| stream.stream_enabled)
         && !queues(function).is_empty()
-        && may(clients, function, needed, table).await?;
-    if may_be_ours && may(clients, function, unneeded, table).await? {
-        return Err(Unread(
-            settings.other_outbox(function.function_name().unwrap_or_default()),
-        ));
+        && may(needed).await?;
+    if may_be_ours && may(unneeded).await? {
+        return Err(Unread(advice));
     }
     Ok(may_be_ours)
 }

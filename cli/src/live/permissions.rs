@@ -1,6 +1,8 @@
 //! Checks the permissions of a function's role with IAM's policy simulator. No call is made with
 //! the role itself.
 
+use std::collections::BTreeSet;
+
 use aws_sdk_iam::error::ProvideErrorMetadata as _;
 use aws_sdk_iam::types::{
     ContextEntry, ContextKeyTypeEnum, EvaluationResult, PolicyEvaluationDecisionType,
@@ -122,46 +124,60 @@ fn context(role: &str, resource: &str) -> Vec<ContextEntry> {
 }
 
 fn lack(result: EvaluationResult, arn: &str, name: &str) -> Read<Option<Lack>> {
-    let is_allowed = result.eval_decision == PolicyEvaluationDecisionType::Allowed;
-    let missing_for_resources = result
+    let action = &result.eval_action_name;
+    let mut missing_keys: BTreeSet<&str> = result
         .resource_specific_results()
         .iter()
-        .flat_map(|resource| resource.missing_context_values());
-    // The SDK and Lambda always use TLS, so a `Deny` for requests without TLS does not matter.
-    if let Some(key) = missing_for_resources
+        .flat_map(|resource| resource.missing_context_values())
         .chain(result.missing_context_values())
-        .find(|key| !is_allowed || *key != "aws:SecureTransport")
-    {
-        return Err(Unread(format!(
-            "the simulation answers {} for {} on {name}, but lacks {key} for a Condition",
-            result.eval_decision, result.eval_action_name
-        )));
-    }
-    if is_allowed {
-        return Ok(None);
+        .map(String::as_str)
+        .collect();
+    if result.eval_decision == PolicyEvaluationDecisionType::Allowed {
+        // The SDK and Lambda always use TLS, so a `Deny` for requests without TLS does not matter.
+        missing_keys.remove("aws:SecureTransport");
+        return match missing_keys.first() {
+            Some(key) => Err(Unread(format!(
+                "the simulation allows {action} on {name}, but lacks {key} for a Condition"
+            ))),
+            None => Ok(None),
+        };
     }
     let is_explicit = result.eval_decision == PolicyEvaluationDecisionType::ExplicitDeny;
-    let is_outside_boundary = result
-        .permissions_boundary_decision_detail()
-        .is_some_and(|boundary| !boundary.allowed_by_permissions_boundary);
+    // The simulator also lists the keys of statements about other actions.
+    if !is_explicit && !missing_keys.is_empty() {
+        return Err(Unread(format!(
+            "the simulation denies {action} on {name}, which is wrong only if a statement about that action has a \
+             Condition on {}",
+            Vec::from_iter(missing_keys).join(" or ")
+        )));
+    }
+    let is_outside_boundary = !is_explicit
+        && result
+            .permissions_boundary_decision_detail()
+            .is_some_and(|boundary| !boundary.allowed_by_permissions_boundary);
     let is_denied_by_organization = result
         .organizations_decision_detail()
         .is_some_and(|policy| !policy.allowed_by_organizations);
-    let has_own_deny = is_explicit && !result.matched_statements().is_empty();
     // The simulator does not list the values that an organization's policy lacks, so its denial may
     // be wrong.
-    if is_denied_by_organization && !has_own_deny && !is_outside_boundary {
+    if is_denied_by_organization && !is_outside_boundary {
         return Err(Unread(format!(
-            "in the simulation, your organization's policy denies {} on {name}. That policy may need values which \
-             only a real request has, so look for AccessDenied in the function's log",
-            result.eval_action_name
+            "in the simulation, your organization's policy denies {action} on {name}. That policy may need values which \
+             only a real request has, so look for AccessDenied in the function's log"
+        )));
+    }
+    // Nor does it list the key of a negated condition, such as "unless aws:SourceVpce matches".
+    if is_explicit {
+        return Err(Unread(format!(
+            "in the simulation, a Deny matches {action} on {name}. That is harmless only if its Condition needs a value \
+             of a real request, such as aws:SourceVpce"
         )));
     }
     Ok(Some(Lack {
-        action: result.eval_action_name,
+        action: action.clone(),
         name: name.to_owned(),
         arn: Some(arn.to_owned()),
-        is_denied: is_explicit || is_outside_boundary,
+        is_denied: is_outside_boundary,
         is_certain: true,
     }))
 }

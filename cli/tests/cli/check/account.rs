@@ -223,9 +223,14 @@ fn simulation(decision: &str, detail: &str) -> String {
 #[test]
 fn a_simulation_that_lacks_a_value_decides_nothing() {
     let detail = "<MissingContextValues><member>aws:SourceVpce</member></MissingContextValues>";
-    for decision in ["allowed", "implicitDeny"] {
-        simulated(decision, detail).expect(3, &["lacks aws:SourceVpce"]);
-    }
+    simulated("allowed", detail).expect(3, &["lacks aws:SourceVpce"]);
+}
+
+#[test]
+fn an_implicit_denial_does_not_blame_the_keys_of_other_statements() {
+    let detail = "<MissingContextValues><member>ecs:cluster</member><member>iam:PassedToService</member></MissingContextValues>";
+    let said = "denies a on records, which is wrong only if a statement about that action has a Condition on ecs:cluster or iam:PassedToService";
+    simulated("implicitDeny", detail).expect(3, &[said]);
 }
 
 #[test]
@@ -243,13 +248,61 @@ fn a_denial_by_the_organization_alone_is_not_checked() {
     }
 }
 
+const BY_THE_BOUNDARY: &str = "<PermissionsBoundaryDecisionDetail><AllowedByPermissionsBoundary>false</AllowedByPermissionsBoundary></PermissionsBoundaryDecisionDetail>";
+
 #[test]
-fn a_denial_by_the_role_or_its_boundary_fails_whatever_the_organization_says() {
-    let statement = "<MatchedStatements><member><SourcePolicyId>own</SourcePolicyId></member></MatchedStatements>";
-    let boundary = "<PermissionsBoundaryDecisionDetail><AllowedByPermissionsBoundary>false</AllowedByPermissionsBoundary></PermissionsBoundaryDecisionDetail>";
-    for (decision, detail) in [("explicitDeny", statement), ("implicitDeny", boundary)] {
-        simulated(decision, &format!("{BY_THE_ORGANIZATION}{detail}"))
+fn an_implicit_denial_by_the_boundary_fails_whatever_the_organization_says() {
+    for organization in ["", BY_THE_ORGANIZATION] {
+        simulated("implicitDeny", &format!("{organization}{BY_THE_BOUNDARY}"))
             .expect(1, &["fail  LI021", "is denied"]);
+    }
+}
+
+/// IAM gives this answer for a `Deny` unless `aws:SourceVpce` matches, and names no missing key.
+#[test]
+fn an_explicit_denial_is_not_checked() {
+    let statement = "<MatchedStatements><member><SourcePolicyId>own</SourcePolicyId></member></MatchedStatements>";
+    for boundary in ["", BY_THE_BOUNDARY] {
+        let told = simulated("explicitDeny", &format!("{statement}{boundary}"));
+        told.expect(3, &["0 failed", "a Deny matches a on records"]);
+        assert!(!told.output.contains("remove the Deny"), "{told:?}");
+    }
+}
+
+#[test]
+fn an_outbox_that_the_simulation_can_t_recognize_is_told_the_option() {
+    let endpoint = Endpoint::new(|operation, _| {
+        if operation.trim_end_matches('?') == "POST /" {
+            let key = "<MissingContextValues><member>ecs:cluster</member></MissingContextValues>";
+            return (200, simulation("implicitDeny", key));
+        }
+        let queue = "https://sqs.us-east-1.amazonaws.com/123456789012/mail";
+        let variables = json!({"OUTBOX_TABLE": "outbox", "MAIL_QUEUE": queue});
+        let all = json!({
+            "FunctionName": "pay", "EventSourceMappings": [], "Environment": {"Variables": variables}, "Table": {},
+        });
+        (200, all.to_string())
+    });
+    let told = endpoint.run(&["doctor", "--function", "pay", "--table", "records"]);
+    let mut lines = told.output.lines();
+    let line = lines.find(|line| line.contains("not checked  the outbox of pay"));
+    let is_told = |line: &str| line.contains("ecs:cluster") && line.contains("--outbox-variable");
+    assert!(line.is_some_and(is_told), "{told:?}");
+}
+
+#[test]
+fn the_consumption_mode_of_each_kind_of_kafka_is_read() {
+    for config in ["AmazonManagedKafka", "SelfManagedKafka"] {
+        for (mode, is_shared) in [("Queue", true), ("Stream", false)] {
+            let mut mapping = reader("pay");
+            mapping["EventSourceArn"] = "arn:aws:kafka:us-east-1:0:cluster/c/1".into();
+            mapping["Topics"] = json!(["orders"]);
+            mapping[format!("{config}EventSourceConfig")] = json!({"ConsumptionMode": mode});
+            let list = json!({"EventSourceMappings": [mapping]});
+            let told = doctor_with("event-source-mappings", (200, list.to_string()));
+            let is_told = told.output.contains("only before the first deployment");
+            assert_eq!(is_told, is_shared, "{told:?}");
+        }
     }
 }
 
