@@ -293,13 +293,35 @@ async fn run_job(_: Message<Job, Event>) -> Result<Transaction, HandlerError> {
     Ok(Transaction::new().write(account.increment("balance", 1)))
 }
 
+#[allow(clippy::let_and_return, reason = "the page shows the binding")]
+fn schedules(idempotency: &lambda_idempotency::Idempotency) -> EventService<Job> {
+    let key = |job: &Job| {
+        let has_time = job.time.starts_with(|first: char| first.is_ascii_digit());
+        has_time.then(|| format!("{}/{}", job.schedule, job.time))
+    };
+    let service = idempotency.event(run_job).key_by(key);
+    service
+}
+
+#[tokio::test]
+async fn a_schedule_without_its_time_fails_from_the_first_night_on() -> Result<(), TestError> {
+    let sandbox = sandbox().await?;
+    let service = schedules(&sandbox.idempotency().build()?);
+    for time in ["", "<aws.scheduler.scheduled-time>"] {
+        let input = json!({ "schedule": "invoices", "time": time });
+        let error = invoke(&sandbox, &service, &input).await.unwrap_err();
+        assert!(error.to_string().contains("no idempotency key"), "{error}");
+    }
+    assert!(sandbox.items::<Value>("accounts").await?.is_empty());
+    Ok(())
+}
+
 #[tokio::test]
 async fn two_schedules_at_midnight_need_their_names_in_the_key() -> Result<(), TestError> {
     for (has_name_in_key, jobs, mismatches) in [(true, 4, 0), (false, 2, 4)] {
         let sandbox = sandbox().await?;
         let idempotency = sandbox.idempotency().build()?;
-        let key = |job: &Job| format!("{}/{}", job.schedule, job.time);
-        let service = idempotency.event(run_job).key_by(key);
+        let service = schedules(&idempotency);
         let service = match has_name_in_key {
             true => service,
             false => service.key(EventKey::body("/time")?),
