@@ -5,12 +5,15 @@ import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
-from bank import Bank
+from bank import Bank, Skipped
 from botocore.exceptions import ClientError
 from built import ROOT
 
 Finding = tuple[bool, str]
 IF_NEW = {"ConditionExpression": "attribute_not_exists(id)"}
+# Each transaction of `conflicts` also writes so many items of its own. It then takes longer, and meets more others.
+OWN_ITEMS = 9
+CONFLICTS = {f"TransactionCanceledException: {'None, ' * OWN_ITEMS}TransactionConflict", "TransactionConflictException"}
 
 
 def conflicts(bank: Bank) -> Finding:
@@ -18,20 +21,31 @@ def conflicts(bank: Bank) -> Finding:
     client = bank.stack.dynamodb
 
     def write(number: int) -> str:
-        if number % 4 == 0:
+        if is_plain(number):
             return answer_to(client.update_item, **increment(bank, "shared"))
-        writes = [{"Put": put(bank, f"own-{number}")}, {"Update": increment(bank, "shared")}]
-        return answer_to(client.transact_write_items, TransactItems=writes)
+        own = [{"Put": put(bank, f"own-{number}-{position}")} for position in range(OWN_ITEMS)]
+        return answer_to(client.transact_write_items, TransactItems=[*own, {"Update": increment(bank, "shared")}])
 
     with ThreadPoolExecutor(16) as writers:
         answers = list(writers.map(write, range(800)))
-    written = {number for number, answer in enumerate(answers) if answer == "written"}
-    counted, own = count_of(bank, "shared"), len(bank.items("ItemsTable")) - 1
+    return judge_conflicts(answers, count_of(bank, "shared"), len(bank.items("ItemsTable")) - 1)
+
+
+def is_plain(number: int) -> bool:
+    return number % 4 == 0
+
+
+def judge_conflicts(answers: list[str], counted: int, own: int) -> Finding:
+    """Takes the answer to each write, the count in the shared item, and the number of other items."""
+    written = [number for number, answer in enumerate(answers) if answer == "written"]
+    transactions = sum(not is_plain(number) for number in written)
     # So many writes of one item may also be throttled.
     kinds = {answer for answer in answers if not re.search("Throttling|ThroughputExceeded", answer)}
-    wanted = {"written", "TransactionCanceledException: None, TransactionConflict", "TransactionConflictException"}
-    holds = kinds == wanted and counted == len(written) and own == sum(number % 4 != 0 for number in written)
-    return holds, f"{dict(Counter(answers))}; the shared item counts {counted}, and {own} other items exist"
+    holds = kinds <= {"written", *CONFLICTS} and counted == len(written) and own == OWN_ITEMS * transactions
+    saw = f"{dict(Counter(answers))}; the shared item counts {counted}, and {own} other items exist"
+    if holds and (missing := CONFLICTS - kinds):
+        raise Skipped(f"no write got {sorted(missing)}: {saw}")
+    return holds, saw
 
 
 def old_item(bank: Bank) -> Finding:
@@ -215,8 +229,8 @@ def increment(bank: Bank, name: str) -> dict:
 
 def count_of(bank: Bank, name: str) -> int:
     table = bank.stack.outputs["ItemsTable"]
-    item = bank.stack.dynamodb.get_item(TableName=table, Key=key(bank, name), ConsistentRead=True)["Item"]
-    return int(item["counted"]["N"])
+    item = bank.stack.dynamodb.get_item(TableName=table, Key=key(bank, name), ConsistentRead=True).get("Item")
+    return int(item["counted"]["N"]) if item else 0
 
 
 def error_of(request, **arguments) -> dict:

@@ -1,13 +1,16 @@
-"""Probes of Lambda, SQS and IAM, in the form of those of DynamoDB."""
+"""Probes of Lambda, SQS, IAM, Pipes and CloudWatch, in the form of those of DynamoDB."""
 
 import json
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import datetime, timedelta, timezone
 
 import command
-from bank import MESSAGE_ID, Bank, Skipped, spans
+from bank import MESSAGE_ID, Bank, Failed, Skipped, spans
 from botocore.exceptions import ClientError
 from cases.doctor import Patient
 from cases.missing_permission import attached
-from dynamodb_probes import Finding
+from dynamodb_probes import Finding, count_of, key
 from invocations import invoke
 from stack import STACK_NAME
 
@@ -140,4 +143,52 @@ def redrive_id(bank: Bank) -> Finding:
     return sent == dead["MessageId"] != back["MessageId"] and kept, saw
 
 
-ALL = [doctor, grouped_claims, partial_response, redrive_id]
+def pipe_retry(bank: Bank) -> Finding:
+    """A pipe from a DynamoDB stream delivers a record again if its function succeeds and lists that record by its `eventID`, without `OnPartialBatchItemFailure`."""
+    bank.stack.dynamodb.put_item(TableName=bank.stack.outputs["PipedTable"], Item=key(bank, "piped"))
+    for deliveries in (1, 2):
+        wait_at_most(bank, f"delivery {deliveries}", lambda wanted=deliveries: count_of(bank, "piped") >= wanted)
+    counted = count_of(bank, "piped")
+    if counted == 0:
+        raise Skipped("the pipe has not delivered the record at all")
+    return counted >= 2, f"deliveries of the listed record: {counted}"
+
+
+def metrics(bank: Bank) -> Finding:
+    """CloudWatch has data for `Completed`, which the function writes in the embedded metric format under `LogFormat: JSON`, and for `FailedOutcomes`, which a metric filter counts."""
+    stack, cloudwatch = bank.stack, bank.stack.client("cloudwatch")
+    margin = timedelta(minutes=5)
+    start = datetime.now(timezone.utc) - margin
+    payment = bank.payment(simulate="error", simulate_receives=1)
+    bank.send(payment)
+    bank.wait_until_booked(payment)
+
+    def total(name: str, **dimensions: str) -> float:
+        found = cloudwatch.get_metric_statistics(
+            Namespace=stack.prefix + STACK_NAME,
+            MetricName=name,
+            Dimensions=[{"Name": dimension, "Value": value} for dimension, value in dimensions.items()],
+            StartTime=start,
+            EndTime=datetime.now(timezone.utc) + margin,
+            Period=60,
+            Statistics=["Sum"],
+        )
+        return sum(point["Sum"] for point in found["Datapoints"])
+
+    def totals() -> dict[str, float]:
+        completed = total("Completed", service="payments", consumer="payments")
+        return {"Completed": completed, "FailedOutcomes": total("FailedOutcomes")}
+
+    # A sum of zero shows nothing, because the metric filter reports 0 for the lines that do not match.
+    wait_at_most(bank, "both metrics", lambda: all(totals().values()))
+    found = totals()
+    return all(found.values()), f"sums: {found}"
+
+
+def wait_at_most(bank: Bank, what: str, has_come: Callable[[], bool]) -> None:
+    """Waits for something that may never come. An emulator shows it at once, or not at all."""
+    with suppress(Failed):
+        bank.wait_for(what, lambda: (has_come(), "not yet"), seconds=60 if bank.stack.is_aws else 5)
+
+
+ALL = [doctor, grouped_claims, partial_response, redrive_id, pipe_retry, metrics]

@@ -28,8 +28,16 @@ from stack import BY_HAND, WORK
 SCRIPT = ROOT / "tests/aws/run.sh"
 # What each emulator can't show. Everything else has to pass.
 NOT_SHOWN = {
-    "ministack": {"conditions", "conflicts", "grouped_claims"},
-    "LocalStack": {"conflicts", "failure_metric", "grouped_claims", "redrive_id", "sequence_numbers"},
+    "ministack": {"conditions", "conflicts", "grouped_claims", "metrics", "pipe_retry"},
+    "LocalStack": {
+        "conflicts",
+        "failure_metric",
+        "grouped_claims",
+        "metrics",
+        "pipe_retry",
+        "redrive_id",
+        "sequence_numbers",
+    },
 }
 
 

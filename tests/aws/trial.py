@@ -34,7 +34,7 @@ ENDINGS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 PLAN = f"""\
 creates    a bucket and up to six stacks, whose names begin with {{run}} and which have the tag {TAG}.
            They hold Lambda functions, IAM roles, queues, tables, log groups, alarms, a dashboard, a Kinesis stream,
-           an event bus, a pipe, a schedule, and a public API that accepts orders only with its key
+           an event bus, two pipes, a schedule, and a public API that accepts orders only with its key
 removes    all of that at the end, also after a failure or Ctrl-C
 estimate   for all cases and probes on AWS: 120 minutes, and less than US$ 1
 needs      a machine that does not sleep, and credentials that last as long. A profile renews its credentials, but
