@@ -83,6 +83,16 @@ impl Reports {
         DeliveryTag::take(&mut self.all())
     }
 
+    /// Removes all reports until [`put_back`](Self::put_back).
+    pub(crate) fn set_aside(&self) -> Vec<(DeliveryTag, Reported)> {
+        std::mem::take(&mut self.all())
+    }
+
+    /// Restores the reports that were set aside, and drops those that have come since.
+    pub(crate) fn put_back(&self, reports: Vec<(DeliveryTag, Reported)>) {
+        *self.all() = reports;
+    }
+
     fn all(&self) -> MutexGuard<'_, Vec<(DeliveryTag, Reported)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

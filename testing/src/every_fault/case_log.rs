@@ -11,10 +11,12 @@ use lambda_idempotency::{Claim, Outcome, Reason};
 
 use super::cases::{CallSite, Case, Injection, ObservedRequest, Trace, denied};
 use super::differences::Tables;
+use super::meanwhile::Meanwhile;
 use super::report::{
     BY_VERSION, DOES_NOT_FIT, NOT_ROUTED, OTHER_SANDBOX, OWN_CLAIM, SHARED_TABLES, shows_history,
 };
 use super::timeline::Timeline;
+use super::verdict::Check;
 use crate::sandbox::deliveries::Answer;
 use crate::sandbox::invocation_error::InvocationErrorKind;
 use crate::wire::outage::{Plan, RUN};
@@ -55,6 +57,7 @@ pub(super) struct CaseLog {
     pub(super) sandbox: Sandbox,
     pub(super) history: Vec<Deliveries>,
     pub(super) timeline: Timeline,
+    meanwhile: Meanwhile,
     sites: Vec<CallSite>,
     /// The request of the running delivery for which a fault is planned.
     planned: Option<Which>,
@@ -63,7 +66,7 @@ pub(super) struct CaseLog {
 }
 
 impl CaseLog {
-    pub(super) fn new(sandbox: Sandbox) -> Self {
+    pub(super) fn new(sandbox: Sandbox, actions: Vec<Check>) -> Self {
         sandbox.wire().serialize_requests();
         sandbox.wire().keep_journal();
         if shows_history() {
@@ -73,6 +76,7 @@ impl CaseLog {
             sandbox,
             history: Vec::new(),
             timeline: Timeline::default(),
+            meanwhile: Meanwhile::new(actions),
             sites: Vec::new(),
             planned: None,
             faults_met: 0,
@@ -84,7 +88,9 @@ impl CaseLog {
     pub(super) fn prepare(&mut self, injection: Option<&Injection>) {
         let sandbox = &self.sandbox;
         let wire = self.sandbox.wire();
+        // A check or the invariant may have called another service.
         wire.take_sent();
+        sandbox.reports().take();
         if let Some(Injection::At {
             number,
             fault,
@@ -154,6 +160,11 @@ impl CaseLog {
         self.faults_met += usize::from(injection.is_some() && !is_unmet && !has_missed);
         self.history.push(end);
         Ok(())
+    }
+
+    /// Runs the actions of other functions or writers, unless they have run already.
+    pub(super) async fn act(&mut self) -> Result<(), String> {
+        Box::pin(self.meanwhile.run(&self.sandbox, &mut self.timeline)).await
     }
 
     /// If `end` is an error, appends the timeline, the final state of the tables, and the hints
@@ -239,7 +250,7 @@ impl CaseLog {
                 .flat_map(Deliveries::sent)
                 .any(|sent| sent.is_own() && sent.body["QueueUrl"].is_string())
             && self.sites.is_empty()
-            && !self.sandbox.has_own_fakes()
+            && !self.meanwhile.has_function_used_fakes(&self.sandbox)
     }
 
     /// Returns the ids of the messages' idempotency records. If the messages have none, it returns

@@ -147,6 +147,8 @@ pub(super) enum FollowUp {
     /// The stalled function continues after the next delivery, which may be the retry of another
     /// message.
     NextGoesFirst,
+    /// The stalled function continues within its lease, after the action of `EveryFault::meanwhile`.
+    Resume,
     /// The producer sends the message again. That copy arrives after the function's timeout, and
     /// before the retry of the original.
     Copy,

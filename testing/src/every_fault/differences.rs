@@ -1,4 +1,5 @@
-//! The user's tables at the end of a case, and how they differ from those of a run without a fault.
+//! The user's tables at the end of a case, and how they differ from those of a run without a fault,
+//! or from those before an action.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,19 +38,21 @@ impl Tables {
             }
             Some(usual) => (
                 "Your tables, compared with a run without a fault:",
-                self.differences(usual),
+                self.differences(usual, "is an extra item", "is missing"),
             ),
             None if self.0.is_empty() => return String::new(),
             None => ("Your tables in the end:", self.items()),
         };
         let mut text = format!("\n\n{heading}");
-        for line in lines.iter().take(MAX_LISTED_ITEMS) {
+        for line in shortened(lines) {
             text += &format!("\n  {line}");
         }
-        if lines.len() > MAX_LISTED_ITEMS {
-            text += &format!("\n  and {} more", lines.len() - MAX_LISTED_ITEMS);
-        }
         text
+    }
+
+    /// Returns a line for each item that was written since the tables were `earlier`.
+    pub(super) fn changes_since(&self, earlier: &Self) -> Vec<String> {
+        shortened(self.differences(earlier, "is created", "is deleted"))
     }
 
     fn items(&self) -> Vec<String> {
@@ -57,18 +60,27 @@ impl Tables {
         self.0.iter().map(line).collect()
     }
 
-    fn differences(&self, usual: &Self) -> Vec<String> {
+    /// `extra` and `missing` are the words for an item that only one side has.
+    fn differences(&self, usual: &Self, extra: &str, missing: &str) -> Vec<String> {
         let names: BTreeSet<_> = self.0.keys().chain(usual.0.keys()).collect();
         let line = |name: &String| match (self.0.get(name), usual.0.get(name)) {
             (Some(item), Some(usual)) if item != usual => {
                 Some(format!("{name}: {}", changes(item, usual)))
             }
-            (Some(item), None) => Some(format!("{name}: is an extra item, {}", format_item(item))),
-            (None, Some(_)) => Some(format!("{name}: is missing")),
+            (Some(item), None) => Some(format!("{name}: {extra}, {}", format_item(item))),
+            (None, Some(_)) => Some(format!("{name}: {missing}")),
             _ => None,
         };
         names.into_iter().filter_map(line).collect()
     }
+}
+
+fn shortened(mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > MAX_LISTED_ITEMS {
+        let rest = lines.split_off(MAX_LISTED_ITEMS);
+        lines.push(format!("and {} more", rest.len()));
+    }
+    lines
 }
 
 fn changes(item: &Item, usual: &Item) -> String {

@@ -401,7 +401,7 @@ impl Feed<'_> {
                 }
                 queue.finish(sandbox, batch, &Answer::Response(ids.concat()));
                 match follow_up {
-                    FollowUp::Redelivery | FollowUp::RedeliveryLater => {}
+                    FollowUp::Redelivery | FollowUp::RedeliveryLater | FollowUp::Resume => {}
                     FollowUp::TakeOver | FollowUp::NextGoesFirst => {
                         sandbox.advance(sandbox.visibility_timeout())
                     }

@@ -21,6 +21,7 @@ mod differences;
 mod feed;
 mod gaps;
 mod jobs;
+mod meanwhile;
 mod names;
 mod optimistic_locks;
 mod preview;
@@ -52,7 +53,8 @@ use self::preview::Previewed;
 pub use self::recordings::Recordings;
 pub use self::report::Cases;
 use self::search::Options;
-use self::subject::{Check, Test};
+use self::subject::Test;
+use self::verdict::Check;
 use crate::sandbox::snapshot::Snapshot;
 use crate::{Mode, Sandbox, SqsMessage, TestError, open_files};
 
@@ -209,6 +211,7 @@ impl Sandbox {
                 },
                 has_outside_state: false,
                 accepted: Vec::new(),
+                actions: Vec::new(),
             },
             checks: Vec::new(),
         }
@@ -262,6 +265,47 @@ impl EveryFault {
     {
         self.checks
             .push(Check(Arc::new(move |sandbox| Box::pin(check(sandbox)))));
+        self
+    }
+
+    /// Tests your function beside another function or writer, such as a webhook or an admin. See
+    /// `docs/testing.md#test-beside-another-function`.
+    ///
+    /// The action runs exactly once in each case: after the delivery that has the first fault, or at
+    /// the end if there is no fault. In the first [`Mode`], each request of the run without a fault
+    /// gets one more case. The function then stalls before that request, the action runs, and the
+    /// function continues within its lease.
+    ///
+    /// ```
+    /// # use lambda_idempotency_testing::Sandbox;
+    /// # fn example(sandbox: Sandbox) {
+    /// let test = sandbox.every_fault().meanwhile(async |sandbox| {
+    ///     let product = serde_json::json!({ "sku": "tea", "price": 1200 });
+    ///     sandbox.seed("products", [product]).await
+    /// });
+    /// # }
+    /// ```
+    ///
+    /// The action can write items, or call a second service that it builds from the sandbox that it
+    /// receives. If it returns an error or panics, the test fails. If you call this method several
+    /// times, the actions run directly after each other, in that order.
+    ///
+    /// # Edge cases
+    ///
+    /// - The action gets no faults, and the test kit does not retry a message that the action
+    ///   delivers. To test the other function, swap the two in a second test.
+    /// - The action can come before your function has done anything, so a webhook may have nothing to
+    ///   report yet. If your function relies on that webhook, also call the action at the start of
+    ///   the invariant.
+    /// - Name the consumer of a second service. The test fails if both services use the same key
+    ///   under the sandbox's default consumer.
+    pub fn meanwhile<A, Fut>(mut self, action: A) -> Self
+    where
+        A: Fn(Sandbox) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(), TestError>> + Send + 'static,
+    {
+        let action = Check(Arc::new(move |sandbox| Box::pin(action(sandbox))));
+        self.options.actions.push(action);
         self
     }
 

@@ -166,6 +166,7 @@ impl fmt::Display for FollowUp {
             Self::RedeliverySoon => ", and the retry comes after one timeout",
             Self::TakeOver => ", and another one takes over",
             Self::NextGoesFirst => ", and continues after the next delivery",
+            Self::Resume => ", and continues after your action",
             Self::Copy => ", and the producer sends the message again before the retry",
             Self::CopyAtOnce => ", and the producer sends the message again at once",
             Self::Redrive => ", and a redrive by SQS gives the messages new ids",

@@ -28,6 +28,8 @@ use crate::wire::{CallFault, CallPoint, Side};
 /// A group of rows in the table.
 #[derive(Clone, Copy)]
 pub(super) enum Group {
+    /// A stall, during which another function or writer acts.
+    Interruptions,
     Crashes,
     /// A crash before a write repeats any call to another service that the write would record.
     CrashesBeforeWrites,
@@ -81,6 +83,7 @@ impl Rules<'_> {
         let own = trace.select(|request| request.sent.is_own());
         let writes = trace.select(ObservedRequest::records_work);
         match group {
+            Group::Interruptions => plan.at(&all, [Stall], None, FollowUp::Resume),
             Group::Crashes => plan.at(&all, [CrashBefore], None, Redelivery),
             Group::CrashesBeforeWrites => plan.at(&writes, [CrashBefore], None, Redelivery),
             Group::NewCalls => plan.at_new_calls(&trace.sites, &mut self.known_points),

@@ -10,11 +10,12 @@ use futures_util::future::{JoinAll, join_all};
 use lambda_runtime::Context;
 
 use super::case_log::CaseLog;
-use super::cases::Injection;
+use super::cases::{FollowUp, Injection};
 use super::timeout::supervise;
+use super::verdict::Check;
 use crate::sandbox::deliveries::Answer;
 use crate::sandbox::invocation_error::InvocationError;
-use crate::wire::Halted;
+use crate::wire::{Halted, Stop};
 use crate::{Sandbox, sqs};
 
 /// The invocations of one delivery.
@@ -27,6 +28,8 @@ pub(super) struct Run<F, Work: Future> {
     // destructor may run after a crash.
     pub(super) functions: Vec<F>,
     stopped: Vec<(Invocations<Work>, Halted)>,
+    /// The process that has continued after the action. It would be gone without this guard.
+    interrupted: Option<Halted>,
 }
 
 impl<F, Work: Future> Drop for Run<F, Work> {
@@ -38,11 +41,12 @@ impl<F, Work: Future> Drop for Run<F, Work> {
 }
 
 impl<F, Work: Future<Output = Answer>> Run<F, Work> {
-    pub(super) fn new(sandbox: Sandbox) -> Self {
+    pub(super) fn new(sandbox: Sandbox, actions: Vec<Check>) -> Self {
         Self {
-            log: CaseLog::new(sandbox),
+            log: CaseLog::new(sandbox, actions),
             functions: Vec::new(),
             stopped: Vec::new(),
+            interrupted: None,
         }
     }
 
@@ -64,7 +68,18 @@ impl<F, Work: Future<Output = Answer>> Run<F, Work> {
         let mut work = Box::pin(join_all(invocations));
         self.log.prepare(injection);
         let is_doubled = injection == Some(&Injection::TwoAtOnce);
-        let answers = match supervise(&sandbox, work.as_mut()).await? {
+        let mut end = supervise(&sandbox, work.as_mut()).await?;
+        if matches!(end, Err(Stop::Stalled)) && FollowUp::after(injection) == FollowUp::Resume {
+            let wire = sandbox.wire();
+            let process = self.interrupted.insert(wire.halt());
+            wire.settled().await;
+            self.log.timeline.interrupt(wire.take_events());
+            self.log.act().await?;
+            wire.resume();
+            process.resume();
+            end = supervise(&sandbox, work.as_mut()).await?;
+        }
+        let answers = match end {
             Ok(mut answers) if matches!(injection, Some(Injection::Impatient { .. })) => {
                 // The sender no longer waits for the first invocation. The answer to its retry,
                 // which is the last invocation, takes that place.

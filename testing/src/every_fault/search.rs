@@ -18,6 +18,7 @@ use super::jobs::{Job, Jobs};
 use super::report::{Cases, HOLDS_ALONE, ONE_CASE, failed};
 use super::rules::{Group, Rules};
 use super::terminal;
+use super::verdict::Check;
 use crate::failure::Failure;
 use crate::{Fault, Mode, Request, TestError};
 
@@ -32,6 +33,7 @@ pub(super) struct Options {
     /// Whether the test has called `one_at_a_time`.
     pub(super) has_outside_state: bool,
     pub(super) accepted: Vec<Gap>,
+    pub(super) actions: Vec<Check>,
 }
 
 pub(super) struct Search<'a> {
@@ -161,6 +163,9 @@ impl<'a> Search<'a> {
             Crashes, DeliveryFaults, Denials, EarlyRepeats, NewCalls, Orders, RequestFaults,
         };
         let mut groups = vec![Crashes, NewCalls, Orders, EarlyRepeats, Denials];
+        if is_first_mode && !self.options.actions.is_empty() {
+            groups.insert(0, Group::Interruptions);
+        }
         // These cases wait for a real second. They come early, so that the other cases run during
         // that wait.
         groups.extend(is_first_mode.then_some(Group::RealSecond));

@@ -5,14 +5,13 @@
 //! finished messages once more as late duplicates, and check again.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use futures_util::future::{BoxFuture, Either, join, select};
+use futures_util::future::{Either, join, select};
 use lambda_runtime::Context;
 use serde_json::Value;
 
@@ -28,7 +27,8 @@ use super::report::{
 };
 use super::run::Run;
 use super::search::{Options, Search};
-use super::{copies, verdict};
+use super::verdict::{self, Check};
+use super::{copies, meanwhile};
 use crate::failure::Failure;
 use crate::sandbox::deliveries::Answer;
 use crate::sandbox::snapshot::Snapshot;
@@ -36,18 +36,6 @@ use crate::stream::Pauses;
 use crate::{Calls, Mode, Sandbox, TestError};
 
 const OVER_A_SECOND: Duration = Duration::from_millis(1010);
-
-type Checked = BoxFuture<'static, Result<(), TestError>>;
-
-/// A check after each delivery.
-#[derive(Clone)]
-pub(super) struct Check(pub(super) Arc<dyn Fn(Sandbox) -> Checked + Send + Sync>);
-
-impl fmt::Debug for Check {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Check")
-    }
-}
 
 /// All that the cases of a test have in common.
 pub(super) struct Test<W, I> {
@@ -57,6 +45,8 @@ pub(super) struct Test<W, I> {
     pub(super) set_up: W,
     pub(super) invariant: I,
     pub(super) checks: Vec<Check>,
+    /// What other functions or writers do in each case.
+    pub(super) actions: Vec<Check>,
     /// Whether the cases share state outside their sandboxes. They then run one at a time, and the
     /// invariant is called only once for each sandbox, because it may reset that state.
     pub(super) shares_state: AtomicBool,
@@ -84,6 +74,7 @@ impl<W, I> Test<W, I> {
             set_up,
             invariant,
             checks: Vec::new(),
+            actions: Vec::new(),
             shares_state: false.into(),
             may_have_left_state: false.into(),
             gaps: Gaps::default(),
@@ -130,6 +121,7 @@ where
             self.checks = checks;
             not_sent_again += copies - self.input.copies();
         }
+        self.actions.clone_from(&options.actions);
         let (jobs, started) = Jobs::channel();
         let search = Search::new(jobs, &self.input, &self.shares_state, &self.gaps, options)?;
         let work = started.for_each_concurrent(None, |(job, reply)| {
@@ -290,7 +282,7 @@ where
         let sandbox = sandbox.map_err(|error| {
             Failure::because("the sandbox of this case can't start", &*error).to_string()
         })?;
-        Ok(Run::new(sandbox))
+        Ok(Run::new(sandbox, self.actions.clone()))
     }
 
     async fn judge(
@@ -436,6 +428,9 @@ where
         while let Some(events) = feed.next(&sandbox) {
             let injection = case.injection_in(run.log.history.len());
             let answers = self.deliver(run, case, events, injection).await?;
+            if injection.is_some() {
+                run.log.act().await?;
+            }
             let follow_up = FollowUp::after(injection);
             let delivered = feed.last_delivered();
             let is_at_once = follow_up == FollowUp::RedeliveryAtOnce;
@@ -486,6 +481,8 @@ where
         if !sandbox.wire().deliver_late().await.is_empty() {
             self.check_between(&sandbox, run.log.history.len()).await?;
         }
+        run.log.act().await?;
+        meanwhile::check_consumers(&run.log.timeline)?;
         Ok(feed)
     }
 

@@ -17,24 +17,38 @@ use crate::sandbox::deliveries::Answer;
 use crate::wire::outage::RUN;
 use crate::wire::{Event, Request, Sent};
 
-/// How many lines a long timeline keeps at its start and at its end. Faults and new errors in
-/// between are kept, too.
+/// How many lines a long timeline keeps at its start and at its end. Faults, the action and new
+/// errors in between are kept, too.
 const KEPT_LINES: usize = 12;
 
 /// The events of a case, by delivery.
 #[derive(Default)]
-pub(super) struct Timeline(Vec<Section>);
+pub(super) struct Timeline {
+    sections: Vec<Section>,
+    deliveries: usize,
+    /// Whether the start of the running delivery has its section already.
+    is_interrupted: bool,
+}
 
-/// The events of one delivery, or of the time after it, in which the relay or a stalled function
-/// runs.
 struct Section {
-    /// The number of the delivery, counted from 1, or `None` for the time after a delivery.
-    delivery: Option<usize>,
+    phase: Phase,
     /// Whether the delivery has a message that the producer has sent again.
     has_copy: bool,
     events: Vec<Event>,
-    /// A line that says how the invocation ended, or `None` if that adds nothing to the events.
-    end: Option<Line>,
+    /// The lines after the events: how the invocation ended, or what the action has written.
+    end: Vec<Line>,
+}
+
+/// A part of a case. Deliveries are counted from 1.
+#[derive(Clone, Copy, PartialEq)]
+enum Phase {
+    Delivery(usize),
+    /// The action of another function or writer.
+    Action,
+    /// The rest of a delivery that the action has interrupted.
+    Continued(usize),
+    /// The time after a delivery, in which the relay or a stalled function runs.
+    Afterwards,
 }
 
 impl Timeline {
@@ -57,23 +71,60 @@ impl Timeline {
             }
             (Answer::Response(_) | Answer::None, _) => None,
         };
-        let earlier = self
-            .0
-            .iter()
-            .filter(|section| section.delivery.is_some())
-            .count();
-        self.0.push(Section {
-            delivery: Some(earlier + 1),
+        self.deliveries += 1;
+        let phase = if std::mem::take(&mut self.is_interrupted) {
+            Phase::Continued(self.deliveries)
+        } else {
+            Phase::Delivery(self.deliveries)
+        };
+        self.add(phase, events, Vec::from_iter(end));
+    }
+
+    /// Adds the start of a delivery that continues after the action.
+    pub(super) fn interrupt(&mut self, events: Vec<Event>) {
+        self.is_interrupted = true;
+        self.add(Phase::Delivery(self.deliveries + 1), events, Vec::new());
+    }
+
+    /// Adds an action, with a line for each item that it has written.
+    pub(super) fn action(&mut self, events: Vec<Event>, mut writes: Vec<String>) {
+        if writes.is_empty() {
+            writes.push("no item of your tables changes".to_owned());
+        }
+        let end = writes.into_iter().map(Line::Plain).collect();
+        self.add(Phase::Action, events, end);
+    }
+
+    pub(super) fn afterwards(&mut self, events: Vec<Event>) {
+        self.add(Phase::Afterwards, events, Vec::new());
+    }
+
+    fn add(&mut self, phase: Phase, events: Vec<Event>, end: Vec<Line>) {
+        self.sections.push(Section {
+            phase,
             has_copy: false,
             events,
             end,
         });
     }
 
+    fn events(&self) -> impl Iterator<Item = &Event> {
+        self.sections.iter().flat_map(|section| &section.events)
+    }
+
+    /// Returns the ids of the records that both the function and an action have used.
+    pub(super) fn shared_record_ids(&self) -> BTreeSet<String> {
+        let ids = |is_action: bool| {
+            let sections = self.sections.iter();
+            let wanted = sections.filter(|section| (section.phase == Phase::Action) == is_action);
+            Names::from_events(wanted.flat_map(|section| &section.events)).record_ids
+        };
+        &ids(true) & &ids(false)
+    }
+
     /// Returns the name, the key and the answer of each call to a fake.
     pub(super) fn calls(&self) -> impl Iterator<Item = [&str; 3]> {
-        let events = self.0.iter().flat_map(|section| &section.events);
-        events.filter_map(|event| match event {
+        self.events().filter_map(|event| match event {
             Event::Call { name, key, end, .. } => Some([name, key, end].map(String::as_str)),
             _ => None,
         })
@@ -81,8 +132,7 @@ impl Timeline {
 
     /// Returns the name of each step that has saved its result.
     pub(super) fn steps(&self) -> impl Iterator<Item = String> {
-        let events = self.0.iter().flat_map(|section| &section.events);
-        events.filter_map(|event| match event {
+        self.events().filter_map(|event| match event {
             Event::Request(sent) if !sent.is_label() => step_name(sent),
             _ => None,
         })
@@ -90,42 +140,35 @@ impl Timeline {
 
     /// Notes that the last delivery had a message that the producer has sent again.
     pub(super) fn note_copy(&mut self) {
-        if let Some(last) = self.0.last_mut() {
+        if let Some(last) = self.sections.last_mut() {
             last.has_copy = true;
         }
-    }
-
-    pub(super) fn afterwards(&mut self, events: Vec<Event>) {
-        self.0.push(Section {
-            delivery: None,
-            has_copy: false,
-            events,
-            end: None,
-        });
     }
 
     /// Returns the lines of each section under its heading. Consecutive deliveries with the same
     /// lines are shown once.
     fn lines(&self) -> Vec<Line> {
-        let names = Names::from_events(self.0.iter().flat_map(|section| &section.events));
-        let sections = self
-            .0
-            .iter()
-            .map(|section| (section.delivery, section.lines(&names)));
-        let sections: Vec<_> = sections
-            .filter(|(delivery, lines)| delivery.is_some() || !lines.is_empty())
+        let names = Names::from_events(self.events());
+        let sections: Vec<_> = (self.sections.iter())
+            .map(|section| (section.phase, section.lines(&names)))
+            .filter(|(phase, lines)| *phase != Phase::Afterwards || !lines.is_empty())
             .collect();
         let mut all = Vec::new();
-        for same in sections
-            .chunk_by(|section, next| section.0.and(next.0).is_some() && section.1 == next.1)
-        {
-            let (first, lines) = &same[0];
-            all.push(Line::Heading(match (first, same.len()) {
-                (Some(first), 1) => format!("delivery {first}:"),
-                (Some(first), count) => {
+        for same in sections.chunk_by(|(phase, lines), (next_phase, next_lines)| {
+            matches!(
+                (phase, next_phase),
+                (Phase::Delivery(_), Phase::Delivery(_))
+            ) && lines == next_lines
+        }) {
+            let (phase, lines) = &same[0];
+            all.push(Line::Heading(match (phase, same.len()) {
+                (Phase::Delivery(first), 1) => format!("delivery {first}:"),
+                (Phase::Delivery(first), count) => {
                     format!("deliveries {first} to {}, each:", first + count - 1)
                 }
-                (None, _) => "afterwards:".to_owned(),
+                (Phase::Action, _) => "meanwhile, your action:".to_owned(),
+                (Phase::Continued(delivery), _) => format!("delivery {delivery} continues:"),
+                (Phase::Afterwards, _) => "afterwards:".to_owned(),
             }));
             all.extend_from_slice(lines);
         }
@@ -139,6 +182,8 @@ enum Line {
     Plain(String),
     /// A line that describes an injected fault.
     Fault(String),
+    /// A line that describes what the action does.
+    Action(String),
     /// The outcome of a failed message, and its error.
     Failure(String, String),
 }
@@ -160,7 +205,7 @@ impl fmt::Display for Timeline {
                 }
                 Line::Failure(end, _) => is_kept.then(|| format!("    {end}, with the same error")),
                 Line::Plain(text) => is_kept.then(|| format!("    {text}")),
-                Line::Fault(text) => Some(format!("    {text}")),
+                Line::Fault(text) | Line::Action(text) => Some(format!("    {text}")),
             };
             match &text {
                 Some(text) => write!(f, "\n{text}")?,
@@ -175,10 +220,16 @@ impl fmt::Display for Timeline {
 
 impl Section {
     fn lines(&self, names: &Names) -> Vec<Line> {
+        let is_action = self.phase == Phase::Action;
+        let actor = if is_action {
+            "your action"
+        } else {
+            "the handler"
+        };
         let mut lines: Vec<Line> = self
             .events
             .iter()
-            .flat_map(|event| names.describe_event(event))
+            .flat_map(|event| names.describe_event(event, actor))
             .collect();
         if self.has_copy {
             let text =
@@ -195,7 +246,11 @@ impl Section {
                 [Line::Fault(text), _, ..] => Line::Fault(format!("{text} ({} times)", same.len())),
                 _ => same[0].clone(),
             });
-        once.collect()
+        once.map(|line| match line {
+            Line::Plain(text) if is_action => Line::Action(text),
+            other => other,
+        })
+        .collect()
     }
 }
 
@@ -233,18 +288,19 @@ impl Names {
         names
     }
 
-    fn describe_event(&self, event: &Event) -> Option<Line> {
+    /// `actor` names the user's code that has caused the event.
+    fn describe_event(&self, event: &Event, actor: &str) -> Option<Line> {
         let text = match event {
-            Event::Request(sent) => self.request(sent)?,
+            Event::Request(sent) => self.request(sent, actor)?,
             Event::Call { name, key, end, .. } => {
                 format!(
                     "{} calls {name:?} with the key {:?} -> {end}",
-                    self.caller(key),
+                    self.caller(key, actor),
                     short(key)
                 )
             }
             Event::TimedOut => {
-                "FAULT: that answer times out, so the handler gets an error".to_owned()
+                format!("FAULT: that answer times out, so {actor} gets an error")
             }
             Event::Crash(point) => format!("FAULT: the function crashes {point}"),
             Event::End(report) => return Some(self.end(report)),
@@ -256,22 +312,22 @@ impl Names {
         })
     }
 
-    /// Returns the message and the step that a downstream key was made for, or "the handler" if the
+    /// Returns the message and the step that a downstream key was made for, or only the actor if the
     /// key is unknown.
-    fn caller(&self, key: &str) -> String {
+    fn caller(&self, key: &str, actor: &str) -> String {
         for id in &self.record_ids {
             let has_key = |name: &String| downstream_key(id, name) == key;
             if let Some(step) = self.steps.iter().find(|step| has_key(step)) {
                 return format!("{}: step {step:?}", subject(id));
             }
             if self.calls.iter().any(has_key) {
-                return format!("{}: the handler", subject(id));
+                return format!("{}: {actor}", subject(id));
             }
         }
-        "the handler".to_owned()
+        actor.to_owned()
     }
 
-    fn request(&self, sent: &Sent) -> Option<String> {
+    fn request(&self, sent: &Sent, actor: &str) -> Option<String> {
         if let Some(fault) = &sent.fault {
             let request = &describe_request(sent);
             return Some(format!("FAULT: {}", FaultSentence { request, fault }));
@@ -281,11 +337,7 @@ impl Names {
                 .iter()
                 .filter_map(|message| message["MessageBody"].as_str())
                 .collect();
-            let sender = if sent.is_own() {
-                "the handler"
-            } else {
-                "the outbox"
-            };
+            let sender = if sent.is_own() { actor } else { "the outbox" };
             return Some(format!(
                 "{sender} sends to {}: {}",
                 describe_target(sent),
@@ -294,7 +346,7 @@ impl Names {
         }
         if sent.is_own() {
             return Some(format!(
-                "the handler sends {} to {}",
+                "{actor} sends {} to {}",
                 sent.operation,
                 describe_target(sent)
             ));

@@ -1,19 +1,33 @@
-//! Runs the user's invariant or check, and turns a failed assertion into text for the report.
+//! Runs the user's invariant, check or action, and turns a failed assertion into text for the report.
 //!
 //! A panic hook keeps such a panic from being printed before the report. All other panics go to the
 //! previous hook.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
+use std::fmt;
 use std::future::poll_fn;
 use std::panic::{self, AssertUnwindSafe};
 use std::pin::pin;
-use std::sync::Once;
+use std::sync::{Arc, Once};
 
 use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 
-use crate::TestError;
 use crate::failure::Failure;
+use crate::{Sandbox, TestError};
+
+type Checked = BoxFuture<'static, Result<(), TestError>>;
+
+/// A check after each delivery, or the action of another function or writer.
+#[derive(Clone)]
+pub(super) struct Check(pub(super) Arc<dyn Fn(Sandbox) -> Checked + Send + Sync>);
+
+impl fmt::Debug for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Check")
+    }
+}
 
 thread_local! {
     static IS_CHECKING: Cell<bool> = const { Cell::new(false) };

@@ -40,6 +40,8 @@ use crate::{DynamoDb, ManualClock, Mode, Reports};
 /// a busy machine does not cause faults.
 const NO_REAL_TIMEOUT: Duration = Duration::from_mins(1);
 
+pub(crate) const DEFAULT_CONSUMER: &str = "sandbox";
+
 /// Everything that your function needs in one test: tables in a DynamoDB for tests, a clock that
 /// you control, and a way to deliver messages and inject faults.
 ///
@@ -171,7 +173,7 @@ impl Sandbox {
         let settings = &self.0.settings;
         let store = DynamoDbStore::new(self.client(), &settings.records);
         let builder = Idempotency::builder(store.attempt_timeout(NO_REAL_TIMEOUT))
-            .consumer("sandbox")
+            .consumer(DEFAULT_CONSUMER)
             .log_keys(self.0.shows_step_names.load(Relaxed))
             .__claim_if_possible(settings.mode.claim())
             .clock(self.0.wire.process_clock())

@@ -13,6 +13,7 @@ mod history;
 mod invocations;
 mod journal;
 mod keys;
+mod observed;
 pub(crate) mod outage;
 mod overtaking;
 mod process;

@@ -16,6 +16,7 @@ mod guards;
 mod history;
 mod leases;
 mod locks;
+mod meanwhile;
 mod messages;
 mod mistakes;
 mod neighbors;

@@ -1,5 +1,6 @@
 //! Mistakes that people make, planted behind each source. A call without options finds each.
 
+mod beside_others;
 mod handler;
 
 use std::sync::Arc;
