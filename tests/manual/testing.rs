@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use aws_sdk_dynamodb::Client;
 use aws_sdk_dynamodb::types::AttributeValue;
-use lambda_idempotency::{HandlerError, Key, Message, Outcome, Transaction, Update};
+use lambda_idempotency::{HandlerError, Key, Message, Outcome, SqsService, Transaction, Update};
 use lambda_idempotency_testing::{
     Calls, Gap, Mode, Provider, Request, Sandbox, SqsMessage, Stream, TestError, sqs,
 };
@@ -74,6 +74,51 @@ async fn two_orders_find_the_lost_update() -> Result<(), TestError> {
     let report = two_orders(shop().await?).await.unwrap_err().to_string();
     assert!(report.contains("left: Number(4)"), "{report}");
     Ok(())
+}
+
+async fn beside_a_restock(
+    sandbox: Sandbox,
+    function: impl Fn(Sandbox) -> Result<SqsService<Order>, TestError>,
+) -> Result<(), TestError> {
+    let restock = async |sandbox: Sandbox| {
+        let update = sandbox.client().update_item().table_name("stock");
+        update
+            .key("sku", AttributeValue::S("tea".to_owned()))
+            .update_expression("ADD quantity :ten")
+            .expression_attribute_values(":ten", AttributeValue::N("10".to_owned()))
+            .send()
+            .await?;
+        Ok(())
+    };
+    let fourteen_are_left = async |sandbox: Sandbox| {
+        assert_eq!(sandbox.items::<Value>("stock").await?[0]["quantity"], 14);
+        Ok(())
+    };
+    let orders = [order("o-1")];
+    let test = sandbox.every_fault().meanwhile(restock);
+    test.run(function, &orders, fourteen_are_left).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_restock_finds_the_lost_update_with_one_order() -> Result<(), TestError> {
+    let function = |sandbox: Sandbox| {
+        let client = sandbox.client();
+        let idempotency = sandbox.idempotency().build()?;
+        let service = idempotency.sqs(move |message| ship(client.clone(), message));
+        Ok(service.key(Key::body("/order_id")?))
+    };
+    let failure = beside_a_restock(shop().await?, function).await;
+    let report = failure.unwrap_err().to_string();
+    let (_, timeline) = report.split_once("What happened:").unwrap();
+    let (timeline, _) = timeline.split_once("\n\n").unwrap();
+    crate::page_has("testing.md", timeline);
+
+    let function = |sandbox: Sandbox| {
+        let service = sandbox.idempotency().build()?.sqs(ship_safely);
+        Ok(service.key(Key::body("/order_id")?))
+    };
+    beside_a_restock(shop().await?, function).await
 }
 
 async fn pay(provider: Provider, message: Message<Order>) -> Result<(), HandlerError> {

@@ -8,9 +8,9 @@ use std::time::Duration;
 use axum::Router;
 use http::{Method, Request, Response};
 use lambda_http::Service as _;
-use lambda_idempotency_testing::{Sandbox, TestError};
+use lambda_idempotency_testing::{Mode, Sandbox, TestError};
 use serde_json::{Value, json};
-use shop::{Order, router, sign};
+use shop::{CONSUMER, Order, router, sign};
 
 const SECRET: &str = "secret";
 
@@ -131,5 +131,49 @@ async fn an_event_of_another_type_is_accepted_but_a_broken_payment_is_not() -> R
         let event = json!({ "id": kind, "type": kind, "data": { "customer": "c-1" } });
         assert_eq!(shop.call(signed(&event)).await?.status(), status);
     }
+    Ok(())
+}
+
+fn function(lab: Sandbox) -> Result<Router, TestError> {
+    let idempotency = lab.idempotency().consumer(CONSUMER).build()?;
+    Ok(router(&idempotency, "orders", SECRET)?)
+}
+
+/// Checks the order after the provider has sent its event once more, as it does after an error.
+async fn is_paid_once(lab: Sandbox) -> Result<(), TestError> {
+    assert_eq!(function(lab.clone())?.call(paid(9)).await?.status(), 204);
+    let stored = lab.items::<Value>("orders").await?;
+    let expected = json!({ "order_id": "o-1", "amount": 4000, "paid": 4000 });
+    assert_eq!(stored, [expected]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_order_keeps_a_payment_that_arrives_meanwhile() -> Result<(), TestError> {
+    let (lab, _) = start(SECRET).await?;
+    let test = lab.every_fault().modes([Mode::ClaimFirst]);
+    let test = test.meanwhile(async |lab| {
+        function(lab)?.call(paid(1)).await?;
+        Ok(())
+    });
+    let orders = [order("k-1", 4000)];
+    test.run_requests(function, orders, is_paid_once).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_payment_is_kept_if_its_order_is_sent_again_meanwhile() -> Result<(), TestError> {
+    let (lab, mut shop) = start(SECRET).await?;
+    shop.call(order("k-1", 4000)).await?;
+    let test = lab.every_fault().modes([Mode::ClaimFirst]);
+    let test = test.meanwhile(async |lab| {
+        assert_eq!(function(lab)?.call(order("k-2", 4000)).await?.status(), 409);
+        Ok(())
+    });
+    let is_booked = async |lab: Sandbox| {
+        assert_eq!(lab.items::<Order>("orders").await?[0].paid, 4000);
+        is_paid_once(lab).await
+    };
+    test.run_requests(function, [paid(1)], is_booked).await?;
     Ok(())
 }

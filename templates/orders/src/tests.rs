@@ -28,6 +28,30 @@ async fn a_declined_order_gives_its_stock_back() -> Result<(), TestError> {
     under_every_fault(&[order("o-1", 2, "expired")], expected).await
 }
 
+/// An admin adds ten packets at any moment. The order needs them, so it has two legitimate ends.
+#[tokio::test]
+async fn a_restock_beside_an_order_is_kept() -> Result<(), TestError> {
+    let restock = async |sandbox: Sandbox| {
+        let left = state(&sandbox).await?["stock"].as_u64().ok_or("no stock")?;
+        let tea = json!({ "id": "tea", "quantity": left + 10 });
+        sandbox.seed("stock", [tea]).await
+    };
+    let ends = [
+        json!({ "orders": ["sold out"], "stock": 15, "charges": [], "parcels": [] }),
+        json!({ "orders": ["confirmed"], "stock": 8, "charges": [3150], "parcels": [7] }),
+    ];
+    let invariant = async |sandbox: Sandbox| {
+        let found = state(&sandbox).await?;
+        assert!(ends.contains(&found), "found\n{found}");
+        Ok(())
+    };
+    let orders = [order("o-1", 7, "good")];
+    let faults = start().await?.every_fault().modes([Mode::ClaimFirst]);
+    let faults = faults.meanwhile(restock);
+    faults.run(orders_function, &orders, invariant).await?;
+    Ok(())
+}
+
 #[tokio::test]
 async fn two_orders_on_one_card_are_each_charged_and_shipped_once() -> Result<(), TestError> {
     let shop = start().await?;

@@ -15,7 +15,7 @@ use lambda_idempotency::{
     Claim, Clock as _, Done, Error, ErrorKind, HandlerError, Idempotency, Key, Message, Outcome,
     SqsService, Transaction, Update,
 };
-use lambda_idempotency_testing::{Fault, Request, Sandbox, SqsMessage, TestError, sqs};
+use lambda_idempotency_testing::{Fault, Mode, Request, Sandbox, SqsMessage, TestError, sqs};
 use serde_json::{Value, json};
 use tokio::sync::Barrier;
 
@@ -121,6 +121,28 @@ async fn two_users_join_one_team_under_every_fault() -> Result<(), TestError> {
     sandbox
         .under_every_fault(function, &joins, both_have_joined)
         .await?;
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn a_join_keeps_what_an_admin_changes_meanwhile() -> Result<(), TestError> {
+    let edit = async |sandbox: Sandbox| {
+        let mut team: Team = sandbox.items("teams").await?.remove(0);
+        team.members.push("admin".to_owned());
+        let edited = json!({ "id": "t-1", "members": team.members, "name": "Red" });
+        sandbox.seed("teams", [edited]).await
+    };
+    let nothing_is_lost = async |sandbox: Sandbox| {
+        let mut team: Team = sandbox.items("teams").await?.remove(0);
+        team.members.sort();
+        assert_eq!(team.members, ["admin", "u-0", "u-1"]);
+        assert_eq!(sandbox.items::<Value>("teams").await?[0]["name"], "Red");
+        Ok(())
+    };
+    let test = start().await?.every_fault().modes([Mode::ClaimFirst]);
+    let test = test.meanwhile(edit);
+    test.run(function, &joins(2), nothing_is_lost).await?;
     Ok(())
 }
 

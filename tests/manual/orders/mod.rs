@@ -1,6 +1,7 @@
 //! The programs of `docs/reserve.md`: a copy of the first function of `templates/orders`, and what
 //! that project's README adds for its dead letters.
 
+mod beside_others;
 mod flows;
 mod payload;
 mod payments;

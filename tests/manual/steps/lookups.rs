@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lambda_idempotency::{HandlerError, Message, Outcome, Snapshot, SqsService, Transaction};
-use lambda_idempotency_testing::{Request, Sandbox, TestError, sqs};
+use lambda_idempotency_testing::{Gap, Request, Sandbox, TestError, sqs};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -89,5 +89,28 @@ async fn a_slow_answer_does_not_overwrite_a_newer_one() -> Result<(), TestError>
         sandbox.items::<Customer>("customers").await?[0].address,
         "Oslo"
     );
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn the_copy_ends_with_an_address_that_changes_meanwhile() -> Result<(), TestError> {
+    fn function(sandbox: Sandbox) -> Result<SqsService<String>, TestError> {
+        let idempotency = sandbox.idempotency().consumer("copy").build()?;
+        Ok(idempotency.sqs(move |message| refresh(sandbox.clone(), message)))
+    }
+    let move_house = async |sandbox: Sandbox| {
+        move_to_oslo(&sandbox, &function(sandbox.clone())?).await;
+        Ok(())
+    };
+    let is_in_oslo = async |sandbox: Sandbox| {
+        let customer: Customer = sandbox.items("customers").await?.remove(0);
+        assert_eq!((&*customer.address, customer.refreshes), ("Oslo", 2));
+        Ok(())
+    };
+    let sandbox = Sandbox::builder().table("customers", ["id"]);
+    let test = sandbox.start().await?.every_fault().meanwhile(move_house);
+    let test = test.accept(Gap::NotSentAgain).accept(Gap::NoRace);
+    test.run(function, [&sqs::json("c-1")], is_in_oslo).await?;
     Ok(())
 }

@@ -249,6 +249,32 @@ async fn only_the_pending_job_is_charged_under_every_fault() -> Result<(), TestE
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run sizes` runs it"]
+async fn a_job_that_is_canceled_before_it_begins_is_not_charged() -> Result<(), TestError> {
+    let cancel = async |sandbox: Sandbox| {
+        let if_pending = update(&sandbox, "j-1", "CANCELED")
+            .condition_expression("#status = :pending")
+            .expression_attribute_values(":pending", text("PENDING"));
+        holds(if_pending).await?;
+        Ok(())
+    };
+    let is_paid_or_canceled = async |sandbox: Sandbox| {
+        match statuses(&sandbox).await?[0].as_str() {
+            "CANCELED" => assert_job(&sandbox, "CANCELED", 0).await,
+            _ => assert_job(&sandbox, "DONE", 1).await,
+        }
+        Ok(())
+    };
+    for function in [WITH_THE_JOBS_ID, WITH_THE_DEFAULT_KEY] {
+        let test = with_jobs().await?.every_fault().accept(Gap::NotSentAgain);
+        let test = test.accept(Gap::NoRace).meanwhile(cancel);
+        test.run(function, [&job("j-1")], is_paid_or_canceled)
+            .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn only_from_pending_skips_its_own_retry_and_blocks_the_button() -> Result<(), TestError> {
     let sandbox = with_jobs().await?;
     let service = function(&sandbox, by_id(), async |sandbox, message| {
