@@ -297,6 +297,8 @@ impl EveryFault {
     /// - The action can come before your function has done anything, so a webhook may have nothing to
     ///   report yet. If your function relies on that webhook, also call the action at the start of
     ///   the invariant.
+    /// - If the action captures a value, write it as `move |sandbox| async move { … }`, because the
+    ///   compiler does not accept `async move |sandbox|` as an `Fn`.
     /// - Name the consumer of a second service. The test fails if both services use the same key
     ///   under the sandbox's default consumer.
     pub fn meanwhile<A, Fut>(mut self, action: A) -> Self
