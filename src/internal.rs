@@ -10,8 +10,8 @@ pub use crate::error::{HANDLER_FAILED, OwnerKind, SuspectCondition};
 pub use crate::json::differences;
 pub use crate::message::steps::{MAX_RESULT_BYTES, StepTimes, hashed_step_name};
 pub use crate::protocol::answer::{
-    ClaimAnswer, CommitAnswer, Failure, GroupAnswer, RecordView, ReleaseAnswer, SetupFault,
-    StepAnswer, StoreError,
+    Cancellation, ClaimAnswer, CommitAnswer, Failure, GroupAnswer, RecordView, ReleaseAnswer,
+    SetupFault, StepAnswer, StoreError, WriteResult,
 };
 pub use crate::protocol::fingerprint::{Chosen, Fingerprint};
 pub use crate::protocol::record::{FencingToken, Lease, Moment, Record, Status, StepResults};
@@ -29,7 +29,6 @@ pub use crate::store::interface::Store;
 pub use crate::transaction::convert::{from_item, to_item};
 pub use crate::transaction::expression;
 pub use crate::transaction::failed_condition::evaluator::condition_holds;
-pub use crate::transaction::failed_condition::is_overtaken;
 use crate::transaction::item::Item;
 pub use crate::transaction::limits::check_write;
 

@@ -7,7 +7,8 @@ use std::error::Error as StdError;
 use std::fmt;
 
 use super::record::Record;
-use crate::error::SuspectCondition;
+use crate::transaction::item::Item;
+use crate::transaction::write::Write;
 
 /// The answer to a claim.
 #[derive(Debug)]
@@ -35,15 +36,8 @@ pub enum CommitAnswer {
     Committed,
     /// The record is not in progress under this token. Nothing was written.
     RecordRefused(RecordView),
-    /// Conditions of the handler's writes failed. Nothing was written.
-    ConditionFailed {
-        /// The positions of these writes in the request.
-        failed: Vec<usize>,
-        /// The positions of the failed writes whose failure can't be trusted, each with the reason.
-        suspects: Vec<(usize, SuspectCondition)>,
-        /// The positions of the failed writes on whose items a remembered condition is true now (G6).
-        overtaken: Vec<usize>,
-    },
+    /// The commit was canceled, but not by the record's condition. Nothing was written.
+    Canceled(Cancellation),
     /// The request can never succeed. Nothing was written.
     Impossible {
         /// The position of the write that is to blame, if the store names one.
@@ -55,6 +49,74 @@ pub enum CommitAnswer {
     TokenReused(StoreError),
     /// The request failed.
     Failed(StoreError),
+}
+
+/// What a store says about each write of a canceled commit.
+#[derive(Debug)]
+pub struct Cancellation {
+    /// Why the record's write was invalid or was not evaluated, if it was.
+    pub record: Option<StoreError>,
+    /// The results of the handler's writes, in their order. A write without a result has passed.
+    pub writes: Vec<WriteResult>,
+}
+
+/// The result of one write in a canceled commit.
+pub enum WriteResult {
+    /// The write did not cause the cancellation.
+    Passed,
+    /// Its condition is false. The stored item is there if it exists and the write has asked for it.
+    False(Option<Item>),
+    /// It is invalid ([`Failure::Rejected`]), its item is busy, or its reason is unknown.
+    Failed(StoreError),
+}
+
+impl Cancellation {
+    /// Returns the positions of the writes whose conditions are false.
+    pub(crate) fn false_conditions(&self) -> Vec<usize> {
+        let is_false = |(at, result)| matches!(result, &WriteResult::False(_)).then_some(at);
+        self.writes
+            .iter()
+            .enumerate()
+            .filter_map(is_false)
+            .collect()
+    }
+
+    /// Returns whether a conflict or throttling has kept such a write from being evaluated.
+    pub(super) fn is_busy(&self, writes: &[Write], is_wanted: fn(&Write) -> bool) -> bool {
+        writes.iter().zip(&self.writes).any(|(write, result)| {
+            is_wanted(write)
+                && matches!(result, WriteResult::Failed(error) if error.failure.is_contention())
+        })
+    }
+
+    /// Returns the error that a retry is least likely to fix, with the position of its write, or
+    /// with `None` if it is the record's.
+    pub(crate) fn into_error(self) -> Option<(Option<usize>, StoreError)> {
+        let results = self.writes.into_iter().enumerate();
+        let of_writes = results.filter_map(|(at, result)| match result {
+            WriteResult::Failed(error) => Some((Some(at), error)),
+            WriteResult::Passed | WriteResult::False(_) => None,
+        });
+        let of_record = self.record.map(|error| (None, error));
+        let errors = of_record.into_iter().chain(of_writes);
+        errors.min_by_key(|(_, error)| match error.failure {
+            Failure::Rejected => 0,
+            Failure::Conflict => 2,
+            Failure::Throttled => 3,
+            _ => 1,
+        })
+    }
+}
+
+/// Leaves out the stored item, which is a user's data.
+impl fmt::Debug for WriteResult {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Passed => f.write_str("Passed"),
+            Self::False(_) => f.write_str("False"),
+            Self::Failed(error) => write!(f, "{error:?}"),
+        }
+    }
 }
 
 /// The answer to a combined request with the commits of several messages.

@@ -6,6 +6,7 @@
 //! invariants.
 
 pub(crate) mod answer;
+pub(crate) mod cancellation;
 pub(crate) mod claim;
 pub(crate) mod fingerprint;
 pub(crate) mod hash;

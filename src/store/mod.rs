@@ -13,8 +13,8 @@ pub use self::dynamodb::{AttributeNames, DynamoDbStore, ResultFormat};
 pub(crate) use self::erased::ErasedStore;
 pub(crate) use self::interface::Store;
 pub(crate) use crate::protocol::answer::{
-    ClaimAnswer, CommitAnswer, Failure, GroupAnswer, RecordView, ReleaseAnswer, StepAnswer,
-    StoreError,
+    Cancellation, ClaimAnswer, CommitAnswer, Failure, GroupAnswer, RecordView, ReleaseAnswer,
+    StepAnswer, StoreError, WriteResult,
 };
 pub(crate) use crate::protocol::record::{FencingToken, Record};
 pub(crate) use crate::protocol::refusal::Refusal;

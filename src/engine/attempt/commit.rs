@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use super::pending_failure::PendingFailure;
-use super::{Driver, errors, suspects};
+use super::{Driver, errors};
 use crate::engine::group::CommitPermit;
 use crate::engine::requests::RequestOutcome;
 use crate::engine::{HeldLocks, LostRace, StoreHealth};
-use crate::error::SuspectCondition;
+use crate::error::Remedies;
 use crate::message::steps::RecordedSteps;
+use crate::protocol::cancellation::{Decision, decide};
 use crate::protocol::machine::{CommitReply, FailedCondition, Mode, Next, WriteSet};
-use crate::store::{CommitAnswer, CommitRequest, Completion, Failure};
-use crate::transaction::Write;
+use crate::store::{Cancellation, CommitAnswer, CommitRequest, Completion, Failure};
 
 impl Driver<'_> {
     /// Sends the writes and the completion of the record as one transaction, alone or in a combined
@@ -63,7 +63,7 @@ impl Driver<'_> {
             }
             RequestOutcome::Answered(answer) => {
                 let next = self.commit_answered(&request, answer, may_land);
-                // Otherwise the batch's other messages would overtake each alternative (G6). A retry
+                // Otherwise the batch's other messages would make each alternative restart (G6). A retry
                 // pauses first, so it keeps no lock (I6).
                 if next == Next::Commit(WriteSet::Alternative) {
                     self.commit.handed_on = locks;
@@ -163,14 +163,11 @@ impl Driver<'_> {
         answer: CommitAnswer,
         may_land: bool,
     ) -> Next {
-        let is_about_the_record = matches!(
-            &answer,
-            CommitAnswer::Committed
-                | CommitAnswer::RecordRefused(_)
-                | CommitAnswer::ConditionFailed { .. }
-        );
-        if is_about_the_record && request.completion.is_some() {
-            self.findings.health.note(StoreHealth::Works);
+        if matches!(
+            answer,
+            CommitAnswer::Committed | CommitAnswer::RecordRefused(_)
+        ) {
+            self.note_answer_about_record(request);
         }
         let reply = match answer {
             CommitAnswer::Committed => CommitReply::Committed,
@@ -184,12 +181,8 @@ impl Driver<'_> {
                     CommitReply::Impossible
                 }
             },
-            CommitAnswer::ConditionFailed {
-                failed,
-                suspects,
-                overtaken,
-            } => {
-                return self.condition_failed(request, &failed, suspects, &overtaken, may_land);
+            CommitAnswer::Canceled(cancellation) => {
+                return self.canceled(request, cancellation, may_land);
             }
             CommitAnswer::Impossible { write, error } => {
                 let error = errors::impossible(write, &request.writes, error);
@@ -218,67 +211,78 @@ impl Driver<'_> {
         next
     }
 
-    /// Tells the machine that a condition of the handler's writes has failed, and whether an
-    /// alternative applies. Returns the next action. `failed`, `suspects` and `overtaken` have
-    /// indexes into `request.writes`.
-    fn condition_failed(
+    /// Carries out the decision about a canceled commit, and returns the next action.
+    fn canceled(
         &mut self,
         request: &CommitRequest,
-        failed: &[usize],
-        suspects: Vec<(usize, SuspectCondition)>,
-        overtaken: &[usize],
+        cancellation: Cancellation,
         may_land: bool,
     ) -> Next {
-        let keys = &self.engine.key_attributes;
-        let writes = || failed.iter().filter_map(|at| request.writes.get(*at));
-        let has_if_stale = self.commit.write_sets.has_if_stale();
-        let suspect = suspects::deciding(&request.writes, failed, suspects, has_if_stale);
-        let mut is_out_of_restarts = false;
-        let decides = if suspect.is_some() {
-            FailedCondition::Suspect
-        } else if writes().any(Write::is_version_guard) {
-            if self.commit.write_sets.skip_to_if_stale() {
-                FailedCondition::VersionGuardWithAlternative
-            } else {
+        let (writes, failed) = (&request.writes, cancellation.false_conditions());
+        let write_sets = &mut self.commit.write_sets;
+        let mut error = None;
+        let condition = match decide(writes, cancellation, write_sets.chain_state()) {
+            Decision::Impossible(write, error) => {
+                let answer = CommitAnswer::Impossible { write, error };
+                return self.commit_answered(request, answer, may_land);
+            }
+            Decision::Undecided(error) => {
+                return self.commit_answered(request, CommitAnswer::Failed(error), may_land);
+            }
+            Decision::Stale => {
+                write_sets.skip_to_if_stale();
                 FailedCondition::VersionGuard
             }
-        } else if let Some(lost) = LostRace::detect(&request.writes, failed, keys) {
-            // R2. The handler has chosen its alternatives by a read that is outdated.
-            self.findings.lost_race = Some(Box::new(lost));
-            FailedCondition::WithoutAlternative
-        } else if !overtaken.is_empty() {
-            if self.commit.write_sets.restart() {
-                FailedCondition::WithAlternative
-            } else {
-                is_out_of_restarts = true;
+            Decision::IfStale => {
+                write_sets.skip_to_if_stale();
+                FailedCondition::VersionGuardWithAlternative
+            }
+            Decision::Suspect(at, suspect) => {
+                error = Some(errors::suspect(suspect, at, writes, self.remedies(request)));
+                FailedCondition::Suspect
+            }
+            Decision::LostRace(lost) => {
+                let lost = LostRace::new(writes, &lost, &self.engine.key_attributes);
+                error = Some(lost.error());
+                self.findings.lost_race = Some(Box::new(lost));
                 FailedCondition::WithoutAlternative
             }
-        } else if self.commit.write_sets.has_alternative() {
-            // G6. The cases above keep version guards and optimistic locks from being remembered.
-            self.commit.write_sets.remember_failed(request, writes());
-            FailedCondition::WithAlternative
-        } else {
-            FailedCondition::WithoutAlternative
+            Decision::Restart => {
+                write_sets.restart();
+                FailedCondition::WithAlternative
+            }
+            Decision::OutOfRestarts(changed) => {
+                error = Some(errors::item_keeps_changing(&changed, writes));
+                FailedCondition::WithoutAlternative
+            }
+            Decision::OrElse => {
+                write_sets.remember_failed(request, &failed);
+                FailedCondition::WithAlternative
+            }
+            Decision::Fail => FailedCondition::WithoutAlternative,
         };
-        let reply = CommitReply::ConditionFailed(decides);
+        self.note_answer_about_record(request);
+        let reply = CommitReply::ConditionFailed(condition);
         let next = self.machine.on_commit(reply, may_land);
         if !matches!(next, Next::Commit(_)) {
-            let is_only_one = self.commit.write_sets.is_only_one();
-            let remedies = errors::remedies(&request.writes, self.machine.mode(), is_only_one);
-            let error = match (suspect, &self.findings.lost_race) {
-                (Some((at, suspect)), _) => suspects::error(suspect, at, &request.writes, remedies),
-                (None, Some(lost)) => lost.error(),
-                (None, None) if is_out_of_restarts => {
-                    errors::item_keeps_changing(overtaken, &request.writes)
-                }
-                (None, None) => {
-                    let write_set = self.commit.write_sets.current();
-                    errors::condition_failed(failed, &request.writes, write_set, remedies)
-                }
-            };
+            let write_set = self.commit.write_sets.current();
+            let error = error.unwrap_or_else(|| {
+                errors::condition_failed(&failed, writes, write_set, self.remedies(request))
+            });
             self.findings.cause.keep(error);
         }
         next
+    }
+
+    fn note_answer_about_record(&mut self, request: &CommitRequest) {
+        if request.completion.is_some() {
+            self.findings.health.note(StoreHealth::Works);
+        }
+    }
+
+    fn remedies(&self, request: &CommitRequest) -> Remedies {
+        let is_only_one = self.commit.write_sets.is_only_one();
+        errors::remedies(&request.writes, self.machine.mode(), is_only_one)
     }
 
     /// Turns the last failure of a commit that is not retried into an error, which says whether the

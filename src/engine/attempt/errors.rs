@@ -7,7 +7,7 @@ use std::error::Error as StdError;
 
 use super::write_sets::MAX_RESTARTS;
 use crate::engine::CommittedWrites;
-use crate::error::{ConditionError, Error, ErrorKind, Remedies};
+use crate::error::{ConditionError, Error, ErrorKind, Remedies, SuspectCondition, SuspectWrite};
 use crate::protocol::machine::Mode;
 use crate::store::StoreError;
 use crate::transaction::write::{describe_write, describe_writes};
@@ -111,9 +111,25 @@ pub(super) fn condition_failed(
     .into()
 }
 
-pub(super) fn item_keeps_changing(overtaken: &[usize], writes: &[Write]) -> Error {
+/// Returns the error for the suspect condition of the write at `position`.
+pub(super) fn suspect(
+    condition: SuspectCondition,
+    position: usize,
+    writes: &[Write],
+    remedies: Remedies,
+) -> Error {
+    let write = SuspectWrite {
+        condition,
+        name: describe_write(position, writes),
+        is_put_if_newer: writes.get(position).is_some_and(Write::is_put_if_newer),
+        remedies,
+    };
+    ConditionError::Suspect(write).into()
+}
+
+pub(super) fn item_keeps_changing(changed: &[usize], writes: &[Write]) -> Error {
     let error = ConditionError::ItemKeepsChanging {
-        writes: describe_writes(overtaken, writes),
+        writes: describe_writes(changed, writes),
         restarts: MAX_RESTARTS.into(),
     };
     error.into()

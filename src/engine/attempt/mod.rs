@@ -35,7 +35,6 @@ mod record_requests;
 mod recorder;
 mod state;
 mod steps;
-mod suspects;
 mod timing;
 mod write_sets;
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use crate::engine::{CommittedWrites, Success};
 use crate::json;
+use crate::protocol::cancellation::{ChainState, IfStale};
 use crate::protocol::machine::WriteSet;
 use crate::store::CommitRequest;
 use crate::transaction::item_id::KeyAttributes;
@@ -59,11 +60,8 @@ impl WriteSets {
     }
 
     /// Remembers the writes of `request` whose conditions have failed, for the `or_else` that follows.
-    pub(super) fn remember_failed<'w>(
-        &mut self,
-        request: &CommitRequest,
-        failed: impl Iterator<Item = &'w Write>,
-    ) {
+    pub(super) fn remember_failed(&mut self, request: &CommitRequest, failed: &[usize]) {
+        let failed = failed.iter().filter_map(|at| request.writes.get(*at));
         self.failed_writes
             .extend(failed.map(Write::as_given).cloned());
         if self.whole_chain.is_some() {
@@ -88,16 +86,11 @@ impl WriteSets {
         }));
     }
 
-    /// Starts the chain again, after another writer has made a failed condition true. Returns `false`
-    /// if no restart is left.
-    pub(super) fn restart(&mut self) -> bool {
-        if self.restarts == MAX_RESTARTS {
-            return false;
-        }
+    /// Starts the chain again, after another writer has made a failed condition true.
+    pub(super) fn restart(&mut self) {
         self.restarts += 1;
         self.failed_writes.clear();
         self.next = self.whole_chain.take().map(|chain| *chain);
-        true
     }
 
     /// Returns whether one of the write sets that are left has outgoing messages.
@@ -106,9 +99,20 @@ impl WriteSets {
         rest.any(|write_set| write_set.row.is_some())
     }
 
-    pub(super) fn has_if_stale(&self) -> bool {
+    pub(super) fn chain_state(&self) -> ChainState {
+        let next = self.next.as_ref();
         let mut rest = self.next.iter().flat_map(Prepared::chain);
-        self.is_in_if_stale || rest.any(|write_set| write_set.is_if_stale)
+        ChainState {
+            has_or_else: next.is_some_and(|next| next.is_if_stale == self.is_in_if_stale),
+            if_stale: if self.is_in_if_stale {
+                IfStale::Current
+            } else if rest.any(|write_set| write_set.is_if_stale) {
+                IfStale::Ahead
+            } else {
+                IfStale::Missing
+            },
+            may_restart: self.restarts < MAX_RESTARTS,
+        }
     }
 
     /// Returns whether the write set that is tried now is the handler's transaction, and has no
@@ -117,17 +121,10 @@ impl WriteSets {
         self.current == CommittedWrites::First && self.next.is_none()
     }
 
-    pub(super) fn has_alternative(&self) -> bool {
-        self.next
-            .as_ref()
-            .is_some_and(|next| next.is_if_stale == self.is_in_if_stale)
-    }
-
-    /// Skips to the transaction of `if_stale`, after a version guard has failed. Returns `false` if
-    /// the handler gave none, or if the guard is in that transaction itself.
-    pub(super) fn skip_to_if_stale(&mut self) -> bool {
+    /// Skips each `or_else` that comes before `if_stale`, after a version guard has failed.
+    pub(super) fn skip_to_if_stale(&mut self) {
         if self.is_in_if_stale {
-            return false;
+            return;
         }
         self.whole_chain = None;
         self.failed_writes.clear();
@@ -135,7 +132,6 @@ impl WriteSets {
             self.next = or_else.alternative.map(|next| *next);
         }
         self.is_in_if_stale = self.next.is_some();
-        self.is_in_if_stale
     }
 
     /// Returns the write set that is tried now.

@@ -8,7 +8,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::protocol::record::FencingToken;
-use crate::store::{CommitAnswer, CommitRequest, Failure, GroupAnswer, GroupRequest, StoreError};
+use crate::store::{
+    CommitAnswer, CommitRequest, Failure, GroupAnswer, GroupRequest, StoreError, WriteResult,
+};
 use crate::transaction::Write;
 use crate::transaction::item_id::{self, KeyAttributes};
 
@@ -85,10 +87,13 @@ impl SummedGroup {
         if member_answers.iter().any(Option::is_some) {
             return GroupAnswer::Canceled(member_answers);
         }
-        match answers.next().flatten() {
-            Some(CommitAnswer::Failed(error)) => GroupAnswer::Failed(error),
-            _ => GroupAnswer::Undecided(StoreError::new(Failure::Rejected, "a sum was refused")),
+        if let Some(CommitAnswer::Canceled(sums)) = answers.next().flatten()
+            && let Some((_, error)) = sums.into_error()
+            && error.failure().is_contention()
+        {
+            return GroupAnswer::Failed(error);
         }
+        GroupAnswer::Undecided(StoreError::new(Failure::Rejected, "a sum was refused"))
     }
 }
 
@@ -139,21 +144,14 @@ fn retain_writes(commit: &mut Arc<CommitRequest>, keeps: impl Fn(usize) -> bool)
     kept
 }
 
-/// Makes an answer name each write by the position that it has in the member's own commit.
+/// Moves each result to the position that its write has in the member's own commit.
 fn with_positions(mut answer: CommitAnswer, positions: &[usize]) -> CommitAnswer {
-    let restore = |at: &mut usize| *at = positions.get(*at).copied().unwrap_or(*at);
-    match &mut answer {
-        CommitAnswer::ConditionFailed {
-            failed,
-            suspects,
-            overtaken,
-        } => {
-            let suspected = suspects.iter_mut().map(|(at, _)| at);
-            let positions = failed.iter_mut().chain(suspected).chain(overtaken);
-            positions.for_each(restore);
+    if let CommitAnswer::Canceled(cancellation) = &mut answer {
+        let results = std::mem::take(&mut cancellation.writes);
+        for (at, result) in positions.iter().zip(results) {
+            cancellation.writes.resize_with(*at, || WriteResult::Passed);
+            cancellation.writes.push(result);
         }
-        CommitAnswer::Impossible { write, .. } => write.iter_mut().for_each(restore),
-        _ => {}
     }
     answer
 }

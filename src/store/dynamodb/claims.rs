@@ -43,7 +43,7 @@ impl DynamoDbStore {
             .set_statements(Some(statements))
             .send()
             .await
-            .map_err(|error| classify::store_error(&context(), error))?;
+            .map_err(|error| classify::store_error(&context(), &error))?;
         answer
             .responses()
             .iter()
@@ -88,7 +88,7 @@ impl DynamoDbStore {
             .send()
             .await
             .map_err(|error| {
-                classify::store_error(&self.record_context("reading records"), error)
+                classify::store_error(&self.record_context("reading records"), &error)
             })?;
         let id = self.layout.id_attribute();
         // The request has only one table. It is not looked up by name, because the response may use

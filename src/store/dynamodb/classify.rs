@@ -2,7 +2,7 @@
 //!
 //! A failed request becomes a [`Failure`], which says whether the request may have been applied and
 //! whether sending it again can help. A canceled transaction has one reason for each of its writes,
-//! and [`canceled`] turns these reasons into one answer. [`redact`] keeps the values of items out
+//! and [`canceled`] turns each into a result. [`redact`] keeps the values of items out
 //! of the texts.
 
 use std::error::Error as StdError;
@@ -20,12 +20,12 @@ use aws_smithy_runtime_api::client::dns::ResolveDnsError;
 use super::connecting::{CONNECT_TIMEOUT, Connecting};
 use super::expressions::Layout;
 use super::{redact, throttling};
-use crate::error::SuspectCondition;
 use crate::error::{Chain, without_request};
-use crate::protocol::answer::{CommitAnswer, Failure, RecordView, StoreError};
+use crate::protocol::answer::{
+    Cancellation, CommitAnswer, Failure, RecordView, StoreError, WriteResult,
+};
 use crate::protocol::request::CommitRequest;
 use crate::runtime::threads::BLOCKED;
-use crate::transaction::failed_condition::is_overtaken;
 use crate::transaction::write::{Write, describe_write};
 
 /// What an error has to know about the request that has failed.
@@ -44,7 +44,7 @@ pub(super) struct RequestContext<'a> {
 /// to log, because it shows no values of items.
 pub(super) fn store_error<E>(
     context: &RequestContext<'_>,
-    error: SdkError<E, HttpResponse>,
+    error: &SdkError<E, HttpResponse>,
 ) -> StoreError
 where
     E: ProvideErrorMetadata + StdError + Send + Sync + 'static,
@@ -54,13 +54,13 @@ where
         may_be_record_key,
         connecting,
     } = context;
-    let failure = failure(&error);
+    let failure = failure(error);
     let Some(code) = error.code() else {
         let outcome = match failure {
             Failure::Rejected | Failure::NotSent => "it was not sent",
             _ => "no answer shows its outcome",
         };
-        let cause = Chain(&error).to_string();
+        let cause = Chain(error).to_string();
         let is_blocked = connecting.is_some_and(|connecting| connecting.is_blocked_after(&cause));
         let cause = match error {
             // The SDK's own text repeats a response that it can't parse, which may hold an item.
@@ -69,12 +69,12 @@ where
                 service.raw().status().as_u16()
             ),
             SdkError::ResponseError(_) => redact::before_quotation(&cause),
-            _ if is_blocked => format!("{}; {}", without_request(&error), BLOCKED),
+            _ if is_blocked => format!("{}; {}", without_request(error), BLOCKED),
             SdkError::TimeoutError(_) if connecting.is_some() => format!(
                 "{}; `attempt_timeout` includes loading credentials",
-                without_request(&error)
+                without_request(error)
             ),
-            _ => without_request(&error),
+            _ => without_request(error),
         };
         return StoreError::new(failure, format!("{request} failed: {outcome}")).with_source(cause);
     };
@@ -95,7 +95,7 @@ pub(crate) fn read_error(error: SdkError<GetItemError, HttpResponse>) -> StoreEr
         may_be_record_key: false,
         connecting: None,
     };
-    store_error(&context, error)
+    store_error(&context, &error)
 }
 
 /// Returns the error for one failed statement of a `BatchExecuteStatement` request.
@@ -242,128 +242,66 @@ pub(super) fn is_impossible<E: ProvideErrorMetadata>(error: &SdkError<E, HttpRes
     }
 }
 
-/// Returns the answer for a canceled transaction, or `None` if its reasons do not explain it.
-/// DynamoDB gives one reason for each write. If the request completes a record, the first reason is
-/// about that record.
+/// Returns the answer for a canceled transaction. DynamoDB gives one reason for each write. If the
+/// request completes a record, the first reason is about that record. `unknown` returns the error
+/// for a reason that this crate does not know. If it returns none, there is no answer.
 pub(super) fn canceled(
     reasons: &[CancellationReason],
     request: &CommitRequest,
     layout: &Layout,
+    unknown: impl Fn() -> Option<StoreError>,
 ) -> Option<CommitAnswer> {
-    let has_record = request.completion.is_some();
-    let writes = &request.writes;
-    let codes: Vec<&str> = reasons
-        .iter()
-        .map(|reason| reason.code().unwrap_or("None"))
-        .collect();
-    let writes_from = usize::from(has_record);
-    let failed_condition = |at: usize| codes.get(at) == Some(&"ConditionalCheckFailed");
-
-    if let (true, Some(reason)) = (has_record && failed_condition(0), reasons.first()) {
-        let view = match reason.item() {
-            Some(item) if !item.is_empty() => layout.names.read(item),
-            _ => RecordView::Nothing,
+    let result = |write: Option<usize>, reason: &CancellationReason| {
+        let busy = |failure| contended(failure, write, &request.writes, layout);
+        let error = match reason.code() {
+            None | Some("None") => return Some(WriteResult::Passed),
+            Some("ConditionalCheckFailed") => return Some(WriteResult::False(reason.item.clone())),
+            Some("TransactionConflict") => busy(Failure::Conflict),
+            Some("ThrottlingError" | "ProvisionedThroughputExceeded") => busy(Failure::Throttled),
+            Some("ValidationError" | "ItemCollectionSizeLimitExceeded") => {
+                invalid(reason, write.is_none(), layout)
+            }
+            Some(_) => unknown()?,
         };
-        return Some(CommitAnswer::RecordRefused(view));
-    }
-    let failed: Vec<usize> = (writes_from..codes.len())
-        .filter(|at| failed_condition(*at))
-        .map(|at| at - writes_from)
-        .collect();
-    let stored_at = |at: usize| reasons.get(at + writes_from)?.item();
-    let suspect_at = |&at: &usize| Some((at, writes.get(at)?.suspect_condition(stored_at(at))?));
-    let mut suspects: Vec<_> = failed.iter().filter_map(suspect_at).collect();
-    let mut overtaken = failed.clone();
-    overtaken.retain(|&at| {
-        writes
-            .get(at)
-            .is_some_and(|write| is_overtaken(write, stored_at(at)))
-    });
-    let busy = |code: &str| match code {
-        "None" | "ConditionalCheckFailed" => Some(None),
-        "TransactionConflict" => Some(Some(Failure::Conflict)),
-        "ThrottlingError" | "ProvisionedThroughputExceeded" => Some(Some(Failure::Throttled)),
-        _ => None,
+        Some(WriteResult::Failed(error))
     };
-    // Returns whether a conflict or throttling has kept DynamoDB from evaluating such a write.
-    let is_any_busy = |is_wanted: &dyn Fn(&Write) -> bool| {
-        let mut write_codes = writes.iter().zip(codes.iter().skip(writes_from));
-        write_codes.any(|(write, code)| is_wanted(write) && busy(code).flatten().is_some())
+    let mut reasons = reasons.iter();
+    let record = match request.completion {
+        Some(_) => result(None, reasons.next()?)?,
+        None => WriteResult::Passed,
     };
-    // Returns whether the item of such a guard has the message's version or a newer one.
-    let is_reached = |is_wanted: fn(&Write) -> bool| {
-        let is_suspect = |at| {
-            suspects
-                .iter()
-                .any(|&(of, suspect)| of == at && suspect != SuspectCondition::Tie)
-        };
-        (failed.iter()).any(|&at| writes.get(at).is_some_and(is_wanted) && !is_suspect(at))
-    };
-    if is_reached(Write::guards_whole_message) {
-        let suspects = Vec::new();
-        return Some(CommitAnswer::ConditionFailed {
-            failed,
-            suspects,
-            overtaken,
-        });
-    }
-    if is_reached(Write::is_version_guard) && !is_any_busy(&Write::is_version_guard) {
-        // A newer message may have changed the items of the other writes, so it is no error if those
-        // writes are invalid now, or if their conditions can't be compared with the items.
-        suspects.retain(|(at, _)| writes.get(*at).is_some_and(Write::is_version_guard));
-        return Some(CommitAnswer::ConditionFailed {
-            failed,
-            suspects,
-            overtaken,
-        });
-    }
-    let invalid = codes
-        .iter()
-        .position(|code| matches!(*code, "ValidationError" | "ItemCollectionSizeLimitExceeded"));
-    if let Some(at) = invalid {
-        return Some(impossible(at, reasons.get(at)?, request, layout));
-    }
-    // If a conflict or throttling has kept DynamoDB from evaluating a version guard, that guard
-    // may hold or fail. If it was a marked condition, the race may be lost (R2). The other failed
-    // conditions then decide nothing yet, and the commit is reported as a conflict or as throttled.
-    let has_lost = (failed.iter()).any(|at| writes.get(*at).is_some_and(Write::reruns));
-    let would_decide = |write: &Write| write.is_version_guard() || (write.reruns() && !has_lost);
-    if !failed.is_empty() && !is_any_busy(&would_decide) {
-        return Some(CommitAnswer::ConditionFailed {
-            failed,
-            suspects,
-            overtaken,
-        });
-    }
-    let busy: Vec<_> = codes.iter().map(|code| busy(code)).collect::<Option<_>>()?;
-    let first = |failure| {
-        let at = busy.iter().position(|found| *found == Some(failure))?;
-        Some((failure, at))
-    };
-    let (failure, at) = first(Failure::Conflict).or_else(|| first(Failure::Throttled))?;
-    let error = contended(failure, at.checked_sub(writes_from), writes, layout);
-    Some(CommitAnswer::Failed(error))
-}
-
-/// Returns the answer for a transaction whose action at this position can never succeed.
-fn impossible(
-    at: usize,
-    reason: &CancellationReason,
-    request: &CommitRequest,
-    layout: &Layout,
-) -> CommitAnswer {
-    let code = reason.code().unwrap_or_default();
-    let write = at.checked_sub(usize::from(request.completion.is_some()));
-    let description = redact::describe(code, reason.message(), write.is_none());
-    let error = match write {
-        Some(_) => StoreError::new(Failure::Rejected, description),
-        None => {
-            let text = format!("the record in the table {:?}: {description}", layout.table);
-            StoreError::new(Failure::Rejected, text).about_record()
+    let record = match record {
+        WriteResult::Passed => None,
+        WriteResult::Failed(error) => Some(error),
+        WriteResult::False(stored) => {
+            let stored = stored.filter(|item| !item.is_empty());
+            let view = stored.map_or(RecordView::Nothing, |item| layout.names.read(&item));
+            return Some(CommitAnswer::RecordRefused(view));
         }
     };
-    let error = error.with_fault(redact::setup_fault(code, reason.message()));
-    CommitAnswer::Impossible { write, error }
+    let results = reasons
+        .enumerate()
+        .map(|(at, reason)| result(Some(at), reason));
+    let writes = results.collect::<Option<_>>()?;
+    Some(CommitAnswer::Canceled(Cancellation { record, writes }))
+}
+
+/// Returns whether one of these reasons has caused the cancellation.
+pub(super) fn has_cause(reasons: &[CancellationReason]) -> bool {
+    (reasons.iter()).any(|reason| reason.code().is_some_and(|code| code != "None"))
+}
+
+/// Returns the error for a write that can never succeed.
+fn invalid(reason: &CancellationReason, is_record: bool, layout: &Layout) -> StoreError {
+    let code = reason.code().unwrap_or_default();
+    let description = redact::describe(code, reason.message(), is_record);
+    let error = if is_record {
+        let text = format!("the record in the table {:?}: {description}", layout.table);
+        StoreError::new(Failure::Rejected, text).about_record()
+    } else {
+        StoreError::new(Failure::Rejected, description)
+    };
+    error.with_fault(redact::setup_fault(code, reason.message()))
 }
 
 /// Returns the error for a conflict or throttling. `write` is the position of the affected write,
@@ -392,8 +330,8 @@ fn contended(
 }
 
 /// Splits the reasons of a canceled transaction among the commits that it combines. A commit that
-/// did not cause the cancellation gets no answer. Returns `None` if the reasons do not explain the
-/// cancellation.
+/// did not cause the cancellation gets no answer. Returns `None` if no commit has caused it, or if
+/// a reason is unknown.
 pub(super) fn canceled_group(
     reasons: &[CancellationReason],
     commits: &[Arc<CommitRequest>],
@@ -405,17 +343,13 @@ pub(super) fn canceled_group(
         let actions = usize::from(commit.completion.is_some()) + commit.writes.len();
         let (own, others) = rest.split_at_checked(actions)?;
         rest = others;
-        let is_to_blame = own
-            .iter()
-            .any(|reason| reason.code().is_some_and(|code| code != "None"));
-        answers.push(if is_to_blame {
-            Some(canceled(own, commit, layout)?)
+        answers.push(if has_cause(own) {
+            Some(canceled(own, commit, layout, || None)?)
         } else {
             None
         });
     }
-    let has_answer = answers.iter().any(Option::is_some);
-    (rest.is_empty() && has_answer).then_some(answers)
+    (rest.is_empty() && has_cause(reasons)).then_some(answers)
 }
 
 #[cfg(test)]

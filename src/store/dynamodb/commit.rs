@@ -15,7 +15,9 @@ use aws_sdk_dynamodb::types::{
 use super::expressions::CompletingWrite;
 use super::plain::PlainAnswer;
 use super::{DynamoDbStore, classify};
-use crate::protocol::answer::{CommitAnswer, Failure, GroupAnswer, StoreError};
+use crate::protocol::answer::{
+    Cancellation, CommitAnswer, Failure, GroupAnswer, StoreError, WriteResult,
+};
 use crate::protocol::request::{CommitRequest, Completion, GroupRequest};
 use crate::transaction::Write;
 
@@ -46,16 +48,10 @@ impl DynamoDbStore {
             .await
         {
             PlainAnswer::Applied => CommitAnswer::Committed,
-            PlainAnswer::ConditionFailed(stored) => CommitAnswer::ConditionFailed {
-                failed: vec![0],
-                suspects: Vec::from_iter(
-                    write
-                        .suspect_condition(stored.as_ref())
-                        .map(|suspect| (0, suspect)),
-                ),
-                // A plain write has no alternatives.
-                overtaken: Vec::new(),
-            },
+            PlainAnswer::ConditionFailed(stored) => CommitAnswer::Canceled(Cancellation {
+                record: None,
+                writes: vec![WriteResult::False(stored)],
+            }),
             PlainAnswer::Impossible(error) => CommitAnswer::Impossible {
                 write: Some(0),
                 error,
@@ -110,21 +106,23 @@ impl DynamoDbStore {
         let Err(error) = self.transaction(actions, token).send().await else {
             return CommitAnswer::Committed;
         };
+        let whole = || classify::store_error(&self.commit_context([request]), &error);
         if let Some(TransactWriteItemsError::TransactionCanceledException(canceled)) =
             error.as_service_error()
+            && let reasons = canceled.cancellation_reasons()
+            && classify::has_cause(reasons)
+            && let Some(answer) =
+                classify::canceled(reasons, request, &self.layout, || Some(whole()))
         {
-            let reasons = canceled.cancellation_reasons();
-            if let Some(answer) = classify::canceled(reasons, request, &self.layout) {
-                return answer;
-            }
+            return answer;
         }
-        let code = error.code().map(str::to_owned);
-        let is_impossible = classify::is_impossible(&error);
-        let error = classify::store_error(&self.commit_context([request]), error);
-        match code.as_deref() {
-            Some("IdempotentParameterMismatchException") => CommitAnswer::TokenReused(error),
-            _ if is_impossible => CommitAnswer::Impossible { write: None, error },
-            _ => CommitAnswer::Failed(error),
+        match error.code() {
+            Some("IdempotentParameterMismatchException") => CommitAnswer::TokenReused(whole()),
+            _ if classify::is_impossible(&error) => CommitAnswer::Impossible {
+                write: None,
+                error: whole(),
+            },
+            _ => CommitAnswer::Failed(whole()),
         }
     }
 
@@ -156,7 +154,7 @@ impl DynamoDbStore {
             return GroupAnswer::Undecided(StoreError::new(Failure::Unclassified, error));
         }
         let commits = request.commits.iter().map(|commit| &**commit);
-        let error = classify::store_error(&self.commit_context(commits), error);
+        let error = classify::store_error(&self.commit_context(commits), &error);
         match error.failure() {
             Failure::Rejected => GroupAnswer::Undecided(error),
             _ => GroupAnswer::Failed(error),

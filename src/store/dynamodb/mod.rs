@@ -309,7 +309,7 @@ impl Store for DynamoDbStore {
         }
         ClaimAnswer::Failed(classify::store_error(
             &self.record_context("the claim"),
-            error,
+            &error,
         ))
     }
 
@@ -365,7 +365,7 @@ impl Store for DynamoDbStore {
         }
         ReleaseAnswer::Failed(classify::store_error(
             &self.record_context("the release"),
-            error,
+            &error,
         ))
     }
 
@@ -382,7 +382,7 @@ impl Store for DynamoDbStore {
             Ok(output) => Ok(self.parse_record(output.item())),
             Err(error) => Err(classify::store_error(
                 &self.record_context("reading the record"),
-                error,
+                &error,
             )),
         }
     }

@@ -83,8 +83,8 @@ where
     if let Some(exception) = error.as_service_error().and_then(as_failed_condition) {
         PlainAnswer::ConditionFailed(exception.item.clone())
     } else if classify::is_impossible(&error) {
-        PlainAnswer::Impossible(classify::store_error(&context(), error))
+        PlainAnswer::Impossible(classify::store_error(&context(), &error))
     } else {
-        PlainAnswer::Failed(classify::store_error(&context(), error))
+        PlainAnswer::Failed(classify::store_error(&context(), &error))
     }
 }

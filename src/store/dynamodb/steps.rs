@@ -193,7 +193,7 @@ impl DynamoDbStore {
         {
             return UpdateOutcome::Refused(self.parse_record(refusal.item()));
         }
-        UpdateOutcome::Failed(classify::store_error(&self.record_context(action), error))
+        UpdateOutcome::Failed(classify::store_error(&self.record_context(action), &error))
     }
 }
 

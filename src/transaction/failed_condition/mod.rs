@@ -25,25 +25,25 @@ use super::item::Item;
 use super::write::{Kind, Opposites, Write};
 use crate::error::SuspectCondition;
 
-/// Returns whether a write of an alternative has failed because another writer has made a remembered
-/// condition true, so that the chain must start again (G6). `stored` is the item that DynamoDB has
-/// returned.
-pub fn is_overtaken(write: &Write, stored: Option<&Item>) -> bool {
-    let Some(Opposites { given, failed }) = write.opposites.as_deref() else {
-        return false;
-    };
-    // If the handler's own condition is true, only an opposite can have failed.
-    !given.has_condition()
-        || condition_holds(given, stored)
-        || failed.iter().any(|failed| condition_holds(failed, stored))
-}
-
 impl Write {
+    /// Returns whether this write of an alternative has failed because another writer has made a
+    /// remembered condition true, so that the chain must start again (G6). `stored` is the item that
+    /// DynamoDB has returned.
+    pub(crate) fn needs_restart(&self, stored: Option<&Item>) -> bool {
+        let Some(Opposites { given, failed }) = self.opposites.as_deref() else {
+            return false;
+        };
+        // If the handler's own condition is true, only an opposite can have failed.
+        !given.has_condition()
+            || condition_holds(given, stored)
+            || failed.iter().any(|failed| condition_holds(failed, stored))
+    }
+
     /// Returns why the failure of this write's condition can't be trusted, given the `stored` item
     /// that DynamoDB has returned. If an expression can't be parsed, DynamoDB's answer counts.
     pub(crate) fn suspect_condition(&self, stored: Option<&Item>) -> Option<SuspectCondition> {
         // The chain starts again, and the handler's own condition is judged then (G6).
-        if is_overtaken(self, stored) {
+        if self.needs_restart(stored) {
             return None;
         }
         let write = self.as_given();

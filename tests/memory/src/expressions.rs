@@ -1,4 +1,4 @@
-//! The few DynamoDB expressions that our tests' writes use. Any other panics.
+//! The few update expressions that our tests' writes use. Any other panics.
 
 use std::collections::HashMap;
 
@@ -21,38 +21,6 @@ impl Placeholders<'_> {
 
     fn value(&self, placeholder: &str) -> &AttributeValue {
         &self.values.unwrap()[placeholder]
-    }
-
-    /// Returns whether the item, if it exists, satisfies the condition.
-    pub(super) fn holds(&self, condition: &str, item: Option<&Item>) -> bool {
-        let all_hold = |case: &str| case.split(" AND ").all(|term| self.term_holds(term, item));
-        condition.split(" OR ").any(all_hold)
-    }
-
-    fn term_holds(&self, term: &str, item: Option<&Item>) -> bool {
-        let stored = |name: &str| item.and_then(|item| item.get(self.name(name)));
-        let argument = |function: &str| term.strip_circumfix(function, ')');
-        if let Some(name) = argument("attribute_not_exists(") {
-            return stored(name).is_none();
-        }
-        if let Some(name) = argument("attribute_exists(") {
-            return stored(name).is_some();
-        }
-        let words: Vec<&str> = term.split(' ').collect();
-        let [name, operator, value] = words[..] else {
-            panic!("the store in memory does not know the condition {term:?}");
-        };
-        // A missing attribute equals nothing.
-        let Some(stored) = stored(name) else {
-            return false;
-        };
-        let value = self.value(value);
-        match operator {
-            "=" => stored == value,
-            "<" => number(stored) < number(value),
-            ">=" => number(stored) >= number(value),
-            _ => panic!("the store in memory does not know the condition {term:?}"),
-        }
     }
 
     /// Changes the item by the update expression.

@@ -1,7 +1,7 @@
 //! A store in memory, for this repository's own tests. It answers at once, and can be inspected.
 //!
 //! `Memory` holds the records and items, and applies each request atomically. It uses the library's
-//! own conditions on records. `likeness` in `tests/simulation` compares every answer with
+//! own conditions on records, and its evaluator for the conditions of writes. `likeness` in `tests/simulation` compares every answer with
 //! DynamoDB's.
 
 #![allow(
@@ -25,14 +25,17 @@ use lambda_idempotency::Write;
 use lambda_idempotency::internal::{
     ClaimAnswer, ClaimRequest, ClaimedSteps, CommitAnswer, CommitRequest, Completion,
     CompletionCondition, Failure, GroupAnswer, GroupRequest, Lease, Record, RecordView,
-    ReleaseAnswer, ReleaseRequest, Status, StepAnswer, StepRequest, StoreError, is_overtaken,
+    ReleaseAnswer, ReleaseRequest, Status, StepAnswer, StepRequest, StoreError, WriteResult,
+    condition_holds,
 };
 
 pub use self::exchange::{Exchange, ExchangeStore};
 use self::expressions::Placeholders;
 pub use self::expressions::{Item, number};
+use self::items::{asks_for_the_item, has_condition};
 pub use self::items::{has_an_item_twice, target};
-pub use self::request::{Answer, Request};
+pub use self::request::{Answer, Busy, Request};
+use self::request::{busy_result, canceled};
 pub use self::store::MemoryStore;
 
 /// The time for which DynamoDB remembers a client token.
@@ -105,11 +108,22 @@ impl Memory {
 
     /// Applies a request atomically. `now` decides whether a client token is still remembered.
     pub fn apply(&mut self, request: &Request, now: Duration) -> Answer {
+        self.apply_if_not_busy(request, now, &|_| None)
+    }
+
+    /// Like `apply`, but a transaction is canceled if one of its writes is busy. The conditions of
+    /// its other writes are still evaluated.
+    pub fn apply_if_not_busy(
+        &mut self,
+        request: &Request,
+        now: Duration,
+        busy: Busy<'_>,
+    ) -> Answer {
         match request {
             Request::Claim(claim) => Answer::Claim(self.claim(claim)),
             Request::ClaimGroup(claims) => Answer::ClaimGroup(Ok(self.claim_group(claims))),
-            Request::Commit(commit) => Answer::Commit(self.commit(commit, now)),
-            Request::Group(group) => Answer::Group(self.commit_group(group, now)),
+            Request::Commit(commit) => Answer::Commit(self.commit(commit, now, busy)),
+            Request::Group(group) => Answer::Group(self.commit_group(group, now, busy)),
             Request::Step(step) => Answer::Step(self.record_step(step)),
             Request::Release(release) => Answer::Release(self.release(release)),
             Request::Read(record_id) => Answer::Read(Ok(self.view(record_id))),
@@ -192,7 +206,7 @@ impl Memory {
         ReleaseAnswer::Released
     }
 
-    fn commit(&mut self, commit: &CommitRequest, now: Duration) -> CommitAnswer {
+    fn commit(&mut self, commit: &CommitRequest, now: Duration, busy: Busy<'_>) -> CommitAnswer {
         // A commit without writes of the handler is a single request, and not a transaction. So it
         // has no client token.
         if commit.writes.is_empty() {
@@ -202,7 +216,7 @@ impl Memory {
             };
         }
         if commit.is_plain_write {
-            return self.refusal(commit).unwrap_or_else(|| {
+            return self.refusal(commit, &|_| None).unwrap_or_else(|| {
                 commit
                     .writes
                     .iter()
@@ -210,20 +224,20 @@ impl Memory {
                 CommitAnswer::Committed
             });
         }
-        match self.transact(&commit.client_token, &[commit], now) {
+        match self.transact(&commit.client_token, &[commit], now, busy) {
             Ok(()) => CommitAnswer::Committed,
             Err(NotApplied::TokenReused(error)) => CommitAnswer::TokenReused(error),
             Err(NotApplied::Canceled(answers)) => answers.into_iter().flatten().next().unwrap(),
         }
     }
 
-    fn commit_group(&mut self, group: &GroupRequest, now: Duration) -> GroupAnswer {
+    fn commit_group(&mut self, group: &GroupRequest, now: Duration, busy: Busy<'_>) -> GroupAnswer {
         let commits: Vec<&CommitRequest> = group.commits.iter().map(Arc::as_ref).collect();
         if has_an_item_twice(&commits) {
             let message = "a transaction can't have an item twice";
             return GroupAnswer::Undecided(StoreError::new(Failure::Rejected, message));
         }
-        match self.transact(&group.client_token, &commits, now) {
+        match self.transact(&group.client_token, &commits, now, busy) {
             Ok(()) => GroupAnswer::Committed,
             Err(NotApplied::TokenReused(error)) => GroupAnswer::Undecided(error),
             Err(NotApplied::Canceled(answers)) => GroupAnswer::Canceled(answers),
@@ -236,6 +250,7 @@ impl Memory {
         client_token: &str,
         commits: &[&CommitRequest],
         now: Duration,
+        busy: Busy<'_>,
     ) -> Result<(), NotApplied> {
         let known = self.transactions.get(client_token);
         if let Some(known) = known.filter(|known| now <= known.since + TOKEN_WINDOW) {
@@ -254,7 +269,10 @@ impl Memory {
                 return Ok(());
             }
         }
-        let refusals: Vec<_> = commits.iter().map(|commit| self.refusal(commit)).collect();
+        let refusals: Vec<_> = commits
+            .iter()
+            .map(|commit| self.refusal(commit, busy))
+            .collect();
         let is_applied = refusals.iter().all(Option::is_none);
         let transacted = Transacted {
             commits: commits.iter().copied().cloned().collect(),
@@ -277,27 +295,28 @@ impl Memory {
         Ok(())
     }
 
-    /// Returns the answer that refuses this commit, or `None` if all its conditions hold.
-    fn refusal(&self, commit: &CommitRequest) -> Option<CommitAnswer> {
+    /// Returns the answer that refuses this commit, or `None` if all its writes pass.
+    fn refusal(&self, commit: &CommitRequest, busy: Busy<'_>) -> Option<CommitAnswer> {
         if let Some(completion) = &commit.completion
             && !completion.applies_to(self.record(&completion.record_id))
         {
             let view = self.view(&completion.record_id);
             return Some(CommitAnswer::RecordRefused(view));
         }
-        let failed: Vec<usize> = (0..commit.writes.len())
-            .filter(|at| !self.condition_holds(&commit.writes[*at]))
-            .collect();
-        let mut overtaken = failed.clone();
-        overtaken.retain(|at| {
-            let (table, id) = target(&commit.writes[*at]);
-            is_overtaken(&commit.writes[*at], self.item(table, id))
-        });
-        (!failed.is_empty()).then_some(CommitAnswer::ConditionFailed {
-            failed,
-            suspects: Vec::new(),
-            overtaken,
-        })
+        let result = |write| busy(write).map_or_else(|| self.evaluate(write), busy_result);
+        canceled(commit.writes.iter().map(result).collect())
+    }
+
+    fn evaluate(&self, write: &Write) -> WriteResult {
+        let (table, id) = target(write);
+        let stored = self.item(table, id);
+        if !has_condition(write) || condition_holds(write, stored) {
+            WriteResult::Passed
+        } else if asks_for_the_item(write) {
+            WriteResult::False(stored.cloned())
+        } else {
+            WriteResult::False(None)
+        }
     }
 
     fn complete(&mut self, completion: &Completion) -> CommitAnswer {
@@ -336,31 +355,6 @@ impl Memory {
             Some(record) => RecordView::Record(record.clone()),
             None => RecordView::Nothing,
         }
-    }
-
-    fn condition_holds(&self, write: &Write) -> bool {
-        let action = write.action();
-        // The SDK's four actions have the same fields for their placeholders, but share no trait.
-        macro_rules! placeholders {
-            ($action:ident) => {
-                Placeholders {
-                    names: $action.expression_attribute_names.as_ref(),
-                    values: $action.expression_attribute_values.as_ref(),
-                }
-            };
-        }
-        let (condition, placeholders) = if let Some(put) = &action.put {
-            (put.condition_expression(), placeholders!(put))
-        } else if let Some(update) = &action.update {
-            (update.condition_expression(), placeholders!(update))
-        } else if let Some(delete) = &action.delete {
-            (delete.condition_expression(), placeholders!(delete))
-        } else {
-            let check = action.condition_check.as_ref().unwrap();
-            (Some(check.condition_expression()), placeholders!(check))
-        };
-        let (table, id) = target(write);
-        condition.is_none_or(|condition| placeholders.holds(condition, self.item(table, id)))
     }
 
     fn write(&mut self, action: &TransactWriteItem) {

@@ -4,9 +4,13 @@ use std::sync::Arc;
 
 use lambda_idempotency::Write;
 use lambda_idempotency::internal::{
-    ClaimAnswer, ClaimRequest, CommitAnswer, CommitRequest, Failure, GroupAnswer, GroupRequest,
-    RecordView, ReleaseAnswer, ReleaseRequest, StepAnswer, StepRequest, StoreError,
+    Cancellation, ClaimAnswer, ClaimRequest, CommitAnswer, CommitRequest, Failure, GroupAnswer,
+    GroupRequest, RecordView, ReleaseAnswer, ReleaseRequest, StepAnswer, StepRequest, StoreError,
+    WriteResult,
 };
+
+/// Returns the conflict or the throttling that keeps a write from being evaluated, if there is one.
+pub type Busy<'a> = &'a dyn Fn(&Write) -> Option<Failure>;
 
 /// One request to the store.
 #[derive(Clone, Debug)]
@@ -104,21 +108,31 @@ impl Request {
         }
     }
 
-    /// Returns the answer to a transaction in which the writes of these commits are throttled.
-    pub fn throttled_for(&self, is_throttled: impl Fn(&CommitRequest) -> bool) -> Answer {
-        let throttled = || {
-            let message = "the transaction was canceled: an item is throttled";
-            CommitAnswer::Failed(StoreError::new(Failure::Throttled, message))
-        };
+    /// Returns the answer to a transaction that its busy writes cancel before any condition is
+    /// evaluated, or `None` if no write is busy.
+    pub fn canceled_by(&self, busy: Busy<'_>) -> Option<Answer> {
+        let result = |write| busy(write).map_or(WriteResult::Passed, busy_result);
+        let commits = self.commits().into_iter();
+        let answers = commits.map(|commit| canceled(commit.writes.iter().map(result).collect()));
+        let mut answers: Vec<_> = answers.collect();
         match self {
-            Self::Group(group) => {
-                let commits = group.commits.iter();
-                let answers = commits.map(|commit| is_throttled(commit).then(throttled));
-                Answer::Group(GroupAnswer::Canceled(answers.collect()))
-            }
-            _ => Answer::Commit(throttled()),
+            _ if answers.iter().all(Option::is_none) => None,
+            Self::Group(_) => Some(Answer::Group(GroupAnswer::Canceled(answers))),
+            _ => answers.remove(0).map(Answer::Commit),
         }
     }
+}
+
+pub(super) fn busy_result(failure: Failure) -> WriteResult {
+    WriteResult::Failed(StoreError::new(failure, "the item is busy"))
+}
+
+/// Returns the answer to a commit with these results, or `None` if all its writes have passed.
+pub(super) fn canceled(writes: Vec<WriteResult>) -> Option<CommitAnswer> {
+    let has_passed = |result| matches!(result, &WriteResult::Passed);
+    let record = None;
+    (!writes.iter().all(has_passed))
+        .then(|| CommitAnswer::Canceled(Cancellation { record, writes }))
 }
 
 impl Answer {

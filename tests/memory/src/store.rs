@@ -31,11 +31,12 @@ impl Store for MemoryStore {
     }
 
     async fn commit(&self, request: &CommitRequest) -> CommitAnswer {
-        self.contents().commit(request, Duration::ZERO)
+        self.contents().commit(request, Duration::ZERO, &|_| None)
     }
 
     async fn commit_group(&self, request: &GroupRequest) -> GroupAnswer {
-        self.contents().commit_group(request, Duration::ZERO)
+        self.contents()
+            .commit_group(request, Duration::ZERO, &|_| None)
     }
 
     async fn record_step(&self, request: &StepRequest) -> StepAnswer {

@@ -3,7 +3,8 @@
 //! A request takes 5 to 8 ms. A transaction holds its items for longer than that, and any other
 //! transaction that meets one of them is canceled, as in DynamoDB.
 
-use lambda_idempotency::internal::{CommitAnswer, CommitRequest, Failure, GroupAnswer, StoreError};
+use lambda_idempotency::Write;
+use lambda_idempotency::internal::{CommitRequest, Failure};
 use memory_store::{Answer, Exchange, Request, target};
 
 use super::scene::{Event, Shared, World};
@@ -40,21 +41,16 @@ pub fn arrive(world: &mut World, request: Request, slot: Slot) {
     if commits.is_empty() {
         return apply(world, &request, slot);
     }
-    let conflict = |commit: &&CommitRequest| {
-        let error = || StoreError::new(Failure::Conflict, "another transaction holds an item");
-        let is_held = items_of(commit).any(|item| world.held.contains(&item));
-        is_held.then(|| CommitAnswer::Failed(error()))
+    let conflict = |write: &Write| {
+        let (table, id) = target(write);
+        let is_held = world.held.contains(&(table.to_owned(), id.to_owned()));
+        is_held.then_some(Failure::Conflict)
     };
-    let mut conflicts: Vec<_> = commits.iter().map(conflict).collect();
-    if conflicts.iter().all(Option::is_none) {
+    let Some(answer) = request.canceled_by(&conflict) else {
         world.held.extend(commits.into_iter().flat_map(items_of));
         let hold = world.setup.hold;
         world.in_time(hold, Event::Apply(request, slot));
         return;
-    }
-    let answer = match request {
-        Request::Group(_) => Answer::Group(GroupAnswer::Canceled(conflicts)),
-        _ => Answer::Commit(conflicts.remove(0).unwrap()),
     };
     let delay = one_way(world);
     world.reply_in(delay, slot, answer);

@@ -10,6 +10,7 @@ use lambda_idempotency::internal::{
 };
 use memory_store::{Answer, Request, has_an_item_twice};
 
+use super::conditions;
 use super::scene::World;
 use crate::world::{HOUR, MILLI};
 
@@ -152,19 +153,12 @@ pub fn answered(world: &mut World, from: Sender, request: &Request, answer: &Ans
             }
         }
     }
-    let answers: Vec<Option<&CommitAnswer>> = match answer {
-        Answer::Commit(answer) => vec![Some(answer)],
-        Answer::Group(GroupAnswer::Canceled(answers)) => {
-            answers.iter().map(Option::as_ref).collect()
-        }
-        _ => Vec::new(),
-    };
-    for (commit, answer) in request.commits().into_iter().zip(answers) {
-        let is_by_record = matches!(answer, Some(CommitAnswer::RecordRefused(_)));
+    for (commit, answer) in conditions::answers(request, answer) {
+        let is_by_record = matches!(answer, CommitAnswer::RecordRefused(_));
         if is_by_record && let Some(completion) = &commit.completion {
             is_closed(world, from, &completion.record_id);
         }
-        let has_failed = matches!(answer, Some(CommitAnswer::ConditionFailed { .. }));
+        let has_failed = matches!(answer, CommitAnswer::Canceled(why) if conditions::open_failure(why).is_none());
         let carts = world.tables.carts();
         if has_failed && commit.writes.iter().any(|write| write.table() == carts) {
             let ids = commit.completion.iter().map(|one| one.record_id.clone());

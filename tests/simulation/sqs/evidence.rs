@@ -11,6 +11,7 @@ use lambda_idempotency::internal::{
 use lambda_idempotency::{Outcome, Reason, Report};
 use memory_store::{Answer, Request};
 
+use super::conditions::open_failure;
 use super::conduct::Sender;
 use super::scene::World;
 use crate::world::{MILLI, SECOND};
@@ -292,11 +293,8 @@ fn of_group(failure: Failure) -> Said {
 
 fn of_commit(commit: &CommitRequest, answer: Option<&CommitAnswer>) -> Vec<(String, Said)> {
     let said = match answer {
-        Some(
-            CommitAnswer::Committed
-            | CommitAnswer::RecordRefused(_)
-            | CommitAnswer::ConditionFailed { .. },
-        ) => Said::Answered,
+        Some(CommitAnswer::Committed | CommitAnswer::RecordRefused(_)) => Said::Answered,
+        Some(CommitAnswer::Canceled(why)) => open_failure(why).map_or(Said::Answered, Said::Failed),
         Some(CommitAnswer::Failed(error)) => Said::Failed(error.failure()),
         _ => Said::Nothing,
     };

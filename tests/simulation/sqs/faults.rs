@@ -1,9 +1,9 @@
 //! Random faults of a request.
 
-use lambda_idempotency::internal::{CommitRequest, Failure};
-use memory_store::Request;
+use lambda_idempotency::Write;
+use lambda_idempotency::internal::Failure;
+use memory_store::{Request, target};
 
-use super::order::text;
 use super::scene::World;
 use crate::world::{MILLI, MINUTE, SECOND};
 
@@ -18,6 +18,8 @@ pub struct Plan {
     pub hides_record: bool,
     /// The failure of some members of a group whose members are decided one by one.
     pub for_some: Option<Failure>,
+    /// The position of a write that is busy, among all writes of the request.
+    pub busy: Option<(usize, Failure)>,
 }
 
 /// The answer that the worker receives.
@@ -57,26 +59,10 @@ fn late(world: &mut World) -> u64 {
     world.rng.between(MILLI, longest)
 }
 
-/// Returns whether a commit in this request writes to the item that is hot now.
-fn touches_the_hot_item(world: &World, request: &Request) -> bool {
-    let mut commits = request.commits().into_iter();
-    commits.any(|commit| is_hot(world, commit))
-}
-
-/// Returns whether this commit writes to the item that is hot now: an account that all others pay
-/// into.
-pub fn is_hot(world: &World, commit: &CommitRequest) -> bool {
-    let Some(hot) = &world.setup.hot else {
-        return false;
-    };
-    let accounts = world.tables.accounts();
-    hot.contains(&world.now)
-        && commit.writes.iter().any(|write| {
-            let update = write.action().update.as_ref();
-            update.is_some_and(|update| {
-                update.table_name == accounts && update.key["id"] == text(HOT)
-            })
-        })
+/// Returns whether this write goes to the item that is hot now: an account that all others pay into.
+pub fn is_hot(world: &World, write: &Write) -> bool {
+    let is_now = (world.setup.hot.as_ref()).is_some_and(|hot| hot.contains(&world.now));
+    is_now && target(write) == (&world.tables.accounts(), HOT)
 }
 
 pub fn plan(world: &mut World, request: &Request) -> Plan {
@@ -87,6 +73,7 @@ pub fn plan(world: &mut World, request: &Request) -> Plan {
         outcome: Outcome::OfFirst,
         hides_record: false,
         for_some: None,
+        busy: None,
     };
     if world.faults_ended {
         return plan;
@@ -95,7 +82,8 @@ pub fn plan(world: &mut World, request: &Request) -> Plan {
     let mut outages = world.setup.outages.iter();
     let outage = outages.find(|outage| outage.time.contains(&now));
     let outage = outage.map(|outage| outage.fault);
-    if outage.is_none() && touches_the_hot_item(world, request) {
+    let writes = request.writes();
+    if outage.is_none() && writes.iter().any(|write| is_hot(world, write)) {
         plan.landings.clear();
         plan.outcome = Outcome::Throttled {
             after: there + latency(world),
@@ -122,6 +110,13 @@ pub fn plan(world: &mut World, request: &Request) -> Plan {
         world
             .counts
             .add("faults of requests", "some members of a group fail");
+        return plan;
+    }
+    if outage.is_none() && !writes.is_empty() && world.rng.percent(20) {
+        let failure = world.rng.pick(&[Failure::Conflict, Failure::Throttled]);
+        plan.busy = Some((world.rng.index(writes.len()), failure));
+        plan.fault = Some("one write busy");
+        world.counts.add("faults of requests", "one write busy");
         return plan;
     }
     let back = there + latency(world);

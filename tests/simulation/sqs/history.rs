@@ -168,7 +168,7 @@ fn of_commit(world: &mut World, answer: &CommitAnswer) -> String {
     match answer {
         CommitAnswer::Committed => "committed".to_owned(),
         CommitAnswer::RecordRefused(seen) => format!("refused by {}", shown(world, seen)),
-        CommitAnswer::ConditionFailed { failed, .. } => format!("conditions of {failed:?} failed"),
+        CommitAnswer::Canceled(cancellation) => format!("canceled: {:?}", cancellation.writes),
         CommitAnswer::Impossible { error, .. }
         | CommitAnswer::TokenReused(error)
         | CommitAnswer::Failed(error) => failed(error),

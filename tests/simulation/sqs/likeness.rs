@@ -6,15 +6,17 @@ use std::sync::Arc;
 
 use aws_sdk_dynamodb::Client;
 use lambda_idempotency::internal::{
-    ClaimAnswer, ClaimRequest, ClaimedSteps, CommitAnswer, CommitRequest, Completion,
+    Cancellation, ClaimAnswer, ClaimRequest, ClaimedSteps, CommitAnswer, CommitRequest, Completion,
     CompletionCondition, FencingToken, Fingerprint, GroupAnswer, GroupRequest, Lease, Moment,
-    Record, RecordView, ReleaseAnswer, ReleaseRequest, StepAnswer, StepRequest, Store,
+    Record, RecordView, ReleaseAnswer, ReleaseRequest, StepAnswer, StepRequest, Store, WriteResult,
 };
 use lambda_idempotency::{DynamoDbStore, Transaction, Write};
 use memory_store::{Answer, Item, Memory, Request, target};
 use uuid::Uuid;
 
 use super::order::{Order, Tables, Work, text};
+use super::profiles::Profile;
+use super::quota;
 use crate::clock::START;
 use crate::rng::Rng;
 use crate::server;
@@ -54,6 +56,9 @@ async fn compare(sequences: u64) -> BTreeMap<&'static str, u32> {
             history: Vec::new(),
             ..pair
         };
+        pair.put(pair.tables.quotas(), quota::of_yesterday()).await;
+        let tries = Item::from([("id".to_owned(), text("tries"))]);
+        pair.put(pair.tables.accounts(), tries).await;
         for step in 0..STEPS {
             let kind = pair.step(step).await;
             *answers.entry(kind).or_insert(0) += 1;
@@ -283,9 +288,13 @@ impl Pair {
 
     async fn open_gate(&mut self) {
         let item: Item = [("id".to_owned(), text(&self.named("gate", 1)))].into();
-        let put = self.client.put_item().table_name(self.tables.gates());
+        self.put(self.tables.gates(), item).await;
+    }
+
+    async fn put(&mut self, table: String, item: Item) {
+        let put = self.client.put_item().table_name(&table);
         put.set_item(Some(item.clone())).send().await.unwrap();
-        self.memory.put(&self.tables.gates(), item);
+        self.memory.put(&table, item);
     }
 
     fn named(&mut self, kind: &str, of: u64) -> String {
@@ -418,7 +427,7 @@ impl Pair {
     fn writes(&mut self, run: u64) -> Vec<Write> {
         let account = self.named("a", 2);
         let amount = self.rng.between(1, 9);
-        let work = match self.rng.below(9) {
+        let work = match self.rng.below(10) {
             0 => return Vec::new(),
             1 => Work::Count,
             2 => Work::Deposit { account, amount },
@@ -427,9 +436,10 @@ impl Pair {
                 seat: self.named("s", 4),
             },
             5 => Work::Profile {
-                id: self.named("p", 2),
-                version: amount,
+                profile: Profile::draw(self.named("p", 2), &mut self.rng),
+                if_stale: false,
             },
+            9 => Work::Quota,
             6 | 7 => {
                 let cart = self.named("c", 1);
                 let read = self.memory.item(&self.tables.carts(), &cart).cloned();
@@ -497,14 +507,15 @@ fn told(answer: &Answer) -> (String, &'static str) {
         Answer::Read(Ok(RecordView::Nothing)) => "read nothing",
         Answer::Read(Ok(seen)) => return (shown(seen), "read"),
         Answer::Commit(CommitAnswer::TokenReused(_)) => "token reused",
-        Answer::Commit(CommitAnswer::ConditionFailed { .. }) => {
-            return (format!("{answer:?}"), "conditions failed");
+        Answer::Commit(CommitAnswer::Canceled(cancellation)) => {
+            return (told_results(cancellation), "conditions failed");
         }
         Answer::Group(GroupAnswer::Committed) => "group committed",
         Answer::Group(GroupAnswer::Undecided(_)) => "group undecided",
         Answer::Group(GroupAnswer::Canceled(answers)) => {
             let answers = answers.iter().map(|answer| match answer {
                 Some(CommitAnswer::RecordRefused(seen)) => shown(seen),
+                Some(CommitAnswer::Canceled(cancellation)) => told_results(cancellation),
                 other => format!("{other:?}"),
             });
             let answers: Vec<String> = answers.collect();
@@ -513,6 +524,15 @@ fn told(answer: &Answer) -> (String, &'static str) {
         other => panic!("neither store should answer {other:?}"),
     };
     (kind.to_owned(), kind)
+}
+
+/// Returns the results with their items, which `Debug` leaves out.
+fn told_results(cancellation: &Cancellation) -> String {
+    let items = cancellation.writes.iter().map(|result| match result {
+        WriteResult::False(Some(item)) => Some(BTreeMap::from_iter(item)),
+        _ => None,
+    });
+    format!("{cancellation:?} {:?}", Vec::from_iter(items))
 }
 
 /// Returns a new client token.

@@ -1,6 +1,7 @@
 //! The real code from `SqsService::process` down, behind a queue that misbehaves.
 
 mod carts;
+mod conditions;
 mod conduct;
 mod evidence;
 mod faults;
@@ -13,7 +14,9 @@ mod oracle;
 mod order;
 mod patience;
 mod producer;
+mod profiles;
 mod provider;
+mod quota;
 mod rival;
 mod run;
 mod scene;
@@ -45,9 +48,17 @@ fn every_message_takes_effect_once_whatever_happens() {
     let expected = [
         ("carts", "changed without a lock"),
         ("carts", "checked out"),
+        ("conditions", "false beside a busy write"),
+        ("conditions", "false beside a sum"),
         ("faults of handlers", "reads an old cart"),
         ("groups", "canceled"),
         ("groups", "committed"),
+        ("profiles", "dead letter after a tie"),
+        ("profiles", "outdated"),
+        ("profiles", "stale"),
+        ("quota", "rejected"),
+        ("quota", "reset too late"),
+        ("quota", "used by a stranger"),
         ("reruns", "completed"),
         ("reruns", "failed"),
         ("sums", "canceled by a duplicate"),

@@ -13,17 +13,17 @@ use memory_store::{Request, number};
 use super::conduct::{self, Sender};
 use super::evidence;
 use super::order::{Order, Work};
-use super::provider;
 use super::scene::World;
 use super::setup::Modes;
+use super::{profiles, provider, quota};
 use crate::clock::START;
 use crate::world::MILLI;
 
 pub const CONSUMER: &str = "sim";
 
-/// The most requests that a message needs without faults: a claim or a look, three transactions,
-/// a step with its name and its claim anew, and a release or a read.
-const MOST_REQUESTS: u64 = 8;
+/// The most requests that a message needs without faults: a claim or a look, five transactions
+/// if its chain restarts, a step with its name and its claim anew, and a release or a read.
+const MOST_REQUESTS: u64 = 10;
 
 /// The most groups that a message joins before it is committed alone. Groups of several messages
 /// are counted on one of them.
@@ -115,6 +115,7 @@ pub fn after_landing(world: &mut World, request: &Request, before: &[(String, Op
             if entry.is_some_and(|entry| entry.contains_key("total")) {
                 world.counts.add("carts", "checked out");
             }
+            count_alternative(world, key);
             in_order(world, key);
         }
         keys.push(key.to_owned());
@@ -148,10 +149,31 @@ pub fn after_landing(world: &mut World, request: &Request, before: &[(String, Op
     }
     // C2, R2, and no update is lost.
     if !request.commits().is_empty()
-        && let Err(what) = totals(world)
+        && let Err(what) = totals(world).and_then(|()| quota::check(world))
     {
         world.violate(|| what);
     }
+}
+
+/// Counts a completed key that has not taken the handler's own transaction.
+fn count_alternative(world: &mut World, key: &str) {
+    let mut orders = world.queue.messages.iter().map(|message| &message.body);
+    let work = orders
+        .find(|order| order.key == key)
+        .map(|order| &order.work);
+    let (kind, what) = match (work, applied_body(world, key)) {
+        (Some(Work::Profile { .. }), None) => ("profiles", "stale"),
+        (_, Some("outdated")) => ("profiles", "outdated"),
+        (_, Some("rejected")) => ("quota", "rejected"),
+        _ => return,
+    };
+    world.counts.add(kind, what);
+}
+
+/// Returns the name of the write set that was applied for a key.
+fn applied_body<'w>(world: &'w World, key: &str) -> Option<&'w str> {
+    let entry = world.memory.item(&world.tables.entries(), key)?;
+    Some(entry["body"].as_s().unwrap())
 }
 
 /// Describes a record in a violation, without tokens, which differ between runs.
@@ -267,17 +289,12 @@ fn effect(world: &World, key: &str) -> Result<(), String> {
     let Some(order) = orders.into_iter().find(|order| order.key == key) else {
         return Err("no one ordered it".to_owned());
     };
+    if let Work::Profile { profile, if_stale } = &order.work {
+        profiles::check(world, profile, *if_stale, applied_body(world, key))?;
+    }
     if count == 0 {
         return match &order.work {
-            Work::Nothing => Ok(()),
-            Work::Profile { id, version } => {
-                let profile = world.memory.item(&tables.profiles(), id);
-                let stored = profile.map(|item| number(&item["version"]));
-                match stored {
-                    Some(stored) if stored >= i64::try_from(*version).unwrap() => Ok(()),
-                    _ => Err("completed as stale, and the stored version is older".to_owned()),
-                }
-            }
+            Work::Nothing | Work::Profile { .. } => Ok(()),
             _ => Err("completed, and not applied".to_owned()),
         };
     }
@@ -326,6 +343,7 @@ fn in_order(world: &mut World, key: &str) {
             && !world.queue.is_dead(*at)
             && !is_done(world, &messages[*at].body)
             && !contradicts(world, &messages[*at].body)
+            && !world.ties.has(&messages[*at].body)
     });
     if let Some(overtaken) = overtaken {
         let (done, overtaken) = (messages[done].id.clone(), messages[overtaken].id.clone());
@@ -452,6 +470,7 @@ pub fn at_the_end(world: &mut World) {
     let is_open = |at: &usize| {
         let order = &world.queue.messages[*at].body;
         order.has_key()
+            && !(world.ties.has(order) && world.queue.is_dead(*at))
             && (world.queue.is_dead(*at) != contradicts(world, order)
                 || !is_completed(record_of(world, &order.key)))
     };
@@ -470,7 +489,7 @@ fn totals(world: &World) -> Result<(), String> {
     let orders = world.queue.messages.iter().map(|message| &message.body);
     for order in orders.filter(|order| seen.insert(&order.key)) {
         let entry = world.memory.item(&entries, &order.key);
-        let body = entry.map(|entry| entry["body"].as_s().unwrap().as_str());
+        let body = applied_body(world, &order.key);
         let (total, amount) = match &order.work {
             Work::Deposit { account, amount } | Work::Withdraw { account, amount } => {
                 ((&*accounts, &**account, "balance"), *amount)

@@ -7,7 +7,8 @@ use memory_store::Item;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::carts;
+use super::profiles::Profile;
+use super::{carts, quota};
 
 /// A message's body.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -31,8 +32,11 @@ pub enum Work {
     Withdraw { account: String, amount: u64 },
     /// Takes a seat, or is declined.
     Seat { seat: String },
-    /// Replaces a profile with a newer version, or is stale.
-    Profile { id: String, version: u64 },
+    /// Replaces a profile with a newer version. Otherwise it is stale, commits its `if_stale`, or
+    /// fails on a tie.
+    Profile { profile: Profile, if_stale: bool },
+    /// Uses one unit of the quota, or is rejected.
+    Quota,
     /// Reads a cart, adds to its total, and saves it. Its alternative is never right.
     Buy {
         cart: String,
@@ -104,8 +108,13 @@ impl Tables {
         self.named("carts")
     }
 
-    pub fn all(&self) -> [String; 8] {
+    pub fn quotas(&self) -> String {
+        self.named("quotas")
+    }
+
+    pub fn all(&self) -> [String; 9] {
         [
+            self.quotas(),
             self.carts(),
             self.ledger(),
             self.entries(),
@@ -156,26 +165,33 @@ impl Order {
     /// Returns the transaction and its alternatives. Each names its work in its entry and in its
     /// result, which also names the run of the handler.
     pub fn transaction(&self, tables: &Tables, run: u64) -> Transaction<String> {
-        let write_sets = self.write_sets(tables);
-        let last_first = write_sets.into_iter().rev();
-        last_first
-            .map(|write_set| self.one_transaction(tables, run, write_set))
-            .reduce(|alternative, transaction| transaction.or_else(alternative))
-            .unwrap()
+        self.chain(tables, |write_set| {
+            self.one_transaction(tables, run, write_set)
+        })
     }
 
     /// Returns the same transaction without results.
     pub fn silent_transaction(&self, tables: &Tables, run: u64) -> Transaction {
-        let write_sets = self.write_sets(tables);
-        let last_first = write_sets.into_iter().rev();
-        let silent = last_first.map(|write_set| {
+        self.chain(tables, |write_set| {
             let full = self.one_transaction(tables, run, write_set);
             let writes = full.writes().iter().cloned();
             writes.fold(Transaction::new(), Transaction::write)
-        });
-        silent
-            .reduce(|alternative, transaction| transaction.or_else(alternative))
-            .unwrap()
+        })
+    }
+
+    fn chain<R>(
+        &self,
+        tables: &Tables,
+        complete: impl Fn((&'static str, Transaction)) -> Transaction<R>,
+    ) -> Transaction<R> {
+        let write_sets = self.write_sets(tables).into_iter().map(&complete);
+        let chain = write_sets.reduce(Transaction::or_else).unwrap();
+        match self.work {
+            Work::Profile { if_stale: true, .. } => {
+                chain.if_stale(complete(("outdated", Transaction::new())))
+            }
+            _ => chain,
+        }
     }
 
     fn one_transaction(
@@ -232,8 +248,8 @@ impl Order {
                 ),
                 ("declined", new()),
             ],
-            Work::Profile { id, version } => {
-                let profile = json!({ "id": id, "version": version, "of": self.key });
+            Work::Quota => quota::write_sets(tables),
+            Work::Profile { profile, .. } => {
                 let put = new().put_if_newer(tables.profiles(), profile, "version");
                 vec![("saved", put)]
             }

@@ -2,6 +2,7 @@
 
 use super::faults::HOT;
 use super::order::{Order, Work};
+use super::profiles::Profile;
 use super::setup::Setup;
 use crate::queue::{Message, Queue};
 use crate::rng::Rng;
@@ -49,14 +50,24 @@ pub fn queue(setup: &Setup, rng: &mut Rng) -> Queue<Order> {
     Queue::new(setup.is_fifo, messages)
 }
 
-/// Draws an order that increments the first account, or reads and writes the first cart.
+/// Draws an order for the first account, the first cart, the first profile, or the quota.
 fn contending(number: u64, rng: &mut Rng) -> Order {
     let amount = 2 * rng.between(1, 25);
     let mut order = Order::deposit(number, HOT, amount);
-    if rng.percent(40) {
-        order.work = on_cart("c0".to_owned(), amount, rng);
+    match rng.below(10) {
+        0..3 => order.work = on_cart("c0".to_owned(), amount, rng),
+        3 => order.work = on_profile("p0".to_owned(), rng),
+        4 | 5 => order.work = Work::Quota,
+        _ => {}
     }
     order
+}
+
+fn on_profile(id: String, rng: &mut Rng) -> Work {
+    Work::Profile {
+        profile: Profile::draw(id, rng),
+        if_stale: rng.percent(50),
+    }
 }
 
 fn on_cart(cart: String, amount: u64, rng: &mut Rng) -> Work {
@@ -70,7 +81,7 @@ fn on_cart(cart: String, amount: u64, rng: &mut Rng) -> Work {
 fn order(number: u64, items: u64, rng: &mut Rng) -> Order {
     let account = format!("a{}", rng.below(items));
     let amount = rng.between(1, 50);
-    let work = match rng.below(11) {
+    let work = match rng.below(15) {
         0 | 1 => Work::Count,
         2 => Work::Nothing,
         3 | 4 => Work::Deposit { account, amount },
@@ -78,10 +89,8 @@ fn order(number: u64, items: u64, rng: &mut Rng) -> Order {
         7 => Work::Seat {
             seat: format!("s{}", rng.below(items + 1)),
         },
-        8 => Work::Profile {
-            id: format!("p{}", rng.below(items)),
-            version: rng.between(1, 9),
-        },
+        8 | 11 | 12 => on_profile(format!("p{}", rng.below(items)), rng),
+        13 | 14 => Work::Quota,
         9 => on_cart(format!("c{}", rng.below(items)), amount, rng),
         _ => Work::Gate {
             gate: format!("gate{}", rng.below(2)),

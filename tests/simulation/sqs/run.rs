@@ -5,7 +5,7 @@ use super::history::worker as named;
 use super::invocation::Invocation;
 use super::order::text;
 use super::scene::{Event, Shared, Sqs, World};
-use super::{carts, evidence, oracle, provider};
+use super::{carts, evidence, oracle, profiles, provider, quota};
 use crate::scheduler::{Actors, Ran, play};
 use crate::task::Step;
 use crate::world::{HOUR, MILLI, MINUTE, SECOND, lock};
@@ -80,6 +80,11 @@ impl Actors<Sqs> for Simulation {
                     ) {
                         // It can't succeed any more, and this is its last receive.
                         world.queue.bury(delivery.message);
+                    } else if world.ties.has(&world.queue.messages[delivery.message].body)
+                        && world.rng.percent(50)
+                    {
+                        world.counts.add("profiles", "dead letter after a tie");
+                        world.queue.bury(delivery.message);
                     } else if world.rng.percent(30) {
                         world.queue.give_back(delivery, now);
                     }
@@ -116,6 +121,7 @@ impl Actors<Sqs> for Simulation {
                 }
             }
             Event::Gift(cart) => carts::add_gift(&mut world, cart),
+            Event::Hit => quota::hit(&mut world),
             Event::FaultsEnd => {
                 world.end_faults();
                 let gates = world.tables.gates();
@@ -138,6 +144,7 @@ impl Actors<Sqs> for Simulation {
             world.violate(|| format!("invocation {number} waits for nothing"));
         }
         oracle::at_the_end(&mut world);
+        profiles::at_the_end(&mut world);
         provider::at_the_end(&mut world);
     }
 }
@@ -147,6 +154,8 @@ impl Simulation {
         let mut world = lock(&self.shared);
         let setup = world.setup.clone();
         world.note("seed", || format!("{setup:#?}"));
+        let quotas = world.tables.quotas();
+        world.memory.put(&quotas, quota::of_yesterday());
         for message in 0..world.queue.messages.len() {
             let arrives = world.queue.messages[message].arrives;
             world.at(arrives, Event::Arrive(message));

@@ -8,6 +8,7 @@ use super::evidence::Evidence;
 use super::oracle::Oracle;
 use super::order::{Order, Tables};
 use super::producer;
+use super::profiles::Ties;
 use super::provider::Provider;
 use super::setup::Setup;
 use super::wire::Landing;
@@ -32,6 +33,8 @@ pub enum Event {
     Kill { worker: usize, invocation: u64 },
     /// A program without the crate adds to this cart.
     Gift(String),
+    /// A program without the crate uses one unit of the quota.
+    Hit,
     /// No faults happen from here on.
     FaultsEnd,
 }
@@ -45,6 +48,9 @@ pub struct Sqs {
     pub evidence: Evidence,
     pub provider: Provider,
     pub carts: Carts,
+    pub ties: Ties,
+    /// The units of the quota that a program without the crate has used.
+    pub hits_of_strangers: i64,
     /// The worker whose handler blocks its thread, and the end of that.
     pub stall: Option<u64>,
     names: HashMap<String, String>,
@@ -67,6 +73,8 @@ impl Sqs {
             evidence: Evidence::default(),
             provider: Provider::default(),
             carts: Carts::default(),
+            ties: Ties::default(),
+            hits_of_strangers: 0,
             stall: None,
             names: HashMap::new(),
         }

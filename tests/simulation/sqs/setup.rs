@@ -79,7 +79,7 @@ pub struct Setup {
     pub hot: Option<Range<u64>>,
     /// Set if all messages pay into that item.
     pub all_are_hot: bool,
-    /// Set if all messages come at once, and either increment one account or write one cart back.
+    /// Set if all messages come at once, and meet on one account, cart, profile or quota.
     pub is_contended: bool,
     /// The percentage of messages without a key and without writes, which run unprotected.
     pub keyless: u64,

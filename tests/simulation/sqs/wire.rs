@@ -4,11 +4,13 @@
 
 use std::sync::Arc;
 
+use lambda_idempotency::Write;
 use lambda_idempotency::internal::{
-    ClaimAnswer, CommitAnswer, CommitRequest, Failure, GroupAnswer, RecordView, StoreError,
+    ClaimAnswer, CommitAnswer, Failure, GroupAnswer, RecordView, StoreError,
 };
 use memory_store::{Answer, Exchange, Request};
 
+use super::conditions;
 use super::conduct::{self, Sender};
 use super::evidence;
 use super::faults::{self, Outcome, plan};
@@ -60,14 +62,15 @@ fn send(world: &mut World, from: Sender, request: &Arc<Request>, slot: &Slot) {
             hides_record: plan.hides_record,
             is_copy: number > 0,
             for_some: plan.for_some,
+            busy: plan.busy,
         };
         world.in_time(delay, Event::Land(landing));
     }
     let (answer, after) = match plan.outcome {
         Outcome::Failed { failure, after } => (request.failed(failure, "injected"), after),
         Outcome::Throttled { after } => {
-            let is_hot = |commit: &CommitRequest| faults::is_hot(world, commit);
-            (request.throttled_for(is_hot), after)
+            let hot = |write: &Write| faults::is_hot(world, write).then_some(Failure::Throttled);
+            (request.canceled_by(&hot).unwrap(), after)
         }
         Outcome::OfFirst | Outcome::OfLast | Outcome::Silence => return,
     };
@@ -83,6 +86,7 @@ pub struct Landing {
     is_copy: bool,
     /// The failure that some members of a group of claims or reads meet.
     for_some: Option<Failure>,
+    busy: Option<(usize, Failure)>,
 }
 
 impl Landing {
@@ -95,6 +99,7 @@ impl Landing {
             hides_record: false,
             is_copy: false,
             for_some: None,
+            busy: None,
         }
     }
 
@@ -107,14 +112,19 @@ impl Landing {
             .map(|id| (id.to_owned(), world.memory.record(id).cloned()))
             .collect();
         let now = world.since_start();
+        let busy = |write: &Write| {
+            let (at, failure) = self.busy?;
+            std::ptr::eq(write, request.writes()[at]).then_some(failure)
+        };
         let answer = match self.for_some {
             Some(failure) => apply_in_part(world, request, failure),
-            None => world.memory.apply(request, now),
+            None => world.memory.apply_if_not_busy(request, now, &busy),
         };
         history::landed(world, self.from, request, &answer, self.is_copy);
         oracle::after_landing(world, request, &before);
         conduct::landed(world, self.from, request, &answer);
         provider::landed(world, self.from, request, &before);
+        conditions::landed(world, request, &answer);
         count_group(world, request, &answer);
         count_sums(world, request, &answer, self.answer_to.is_some());
         rival::may_come(world, request, &answer);

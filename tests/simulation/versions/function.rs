@@ -94,7 +94,8 @@ fn transaction(change: &Change, sender: &str, broken: Option<Break>) -> Transact
     } else if change.version == 1 {
         transaction.write(first_version(change, sender))
     } else {
-        let item = json!({ "id": change.id, "version": change.version, "sender": sender });
+        // An attribute with the sender as its value would make each duplicate a tie (G2).
+        let item = json!({ "id": change.id, "version": change.version, sender: null });
         transaction.put_if_newer(ITEMS, item, "version")
     }
 }
@@ -118,7 +119,7 @@ fn put_unless_older(change: &Change, sender: &str) -> Write {
         .table_name(ITEMS)
         .item("id", AttributeValue::S(change.id.clone()))
         .item("version", number(change.version))
-        .item("sender", AttributeValue::S(sender.to_owned()))
+        .item(sender, AttributeValue::Null(true))
         .condition_expression(format!("{GUARD}:next"))
         .expression_attribute_names("#version", "version")
         .expression_attribute_values(":next", number(change.version + 1));

@@ -35,7 +35,10 @@ pub fn sender(commit: &CommitRequest) -> &str {
     let action = commit.writes.last().unwrap().action();
     match &action.update {
         Some(update) => update.update_expression.split_once(':').unwrap().1,
-        None => action.put().unwrap().item["sender"].as_s().unwrap(),
+        None => {
+            let mut attributes = action.put().unwrap().item.iter();
+            attributes.find(|(_, value)| value.is_null()).unwrap().0
+        }
     }
 }
 

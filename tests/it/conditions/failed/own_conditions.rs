@@ -74,7 +74,7 @@ async fn a_crash_or_a_lost_reply_at_any_commit_of_a_restarted_chain_counts_once(
                 seed_period(&lab, TODAY, 1).await;
                 refuse(&lab);
                 if commits_before == 2 {
-                    // The reset reaches DynamoDB, and is overtaken.
+                    // The reset reaches DynamoDB, and restarts the chain.
                     lab.fail(COMMIT, Fault::SlowToAnswer(Duration::ZERO));
                 }
                 lab.fail(COMMIT, fault.clone());
