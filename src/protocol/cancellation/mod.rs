@@ -1,7 +1,8 @@
 //! Decides what a canceled commit means (docs/design.md, "A canceled commit").
 //!
 //! A store only reports a result for each write. Several results can apply at once, so [`decide`]
-//! has their order. It is the only rule that drops a message on purpose.
+//! has their order. It is the only rule that drops a message on purpose. If the record's own
+//! condition is false, the store answers `RecordRefused` instead, and the machine decides.
 
 #[cfg(test)]
 mod tests;
@@ -132,7 +133,7 @@ impl<'a> FailedWrite<'a> {
         failed.collect()
     }
 
-    /// Returns whether the item of this guard has the message's version or a newer one.
+    /// Returns whether this guard proves that the message is not newer than the item (G1).
     fn is_reached(&self) -> bool {
         matches!(self.suspect, None | Some(SuspectCondition::Tie))
     }

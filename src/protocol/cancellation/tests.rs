@@ -140,6 +140,8 @@ fn a_reached_guard_is_suspect_if_the_guard_of_another_item_holds() {
 fn an_invalid_write_makes_the_commit_impossible() {
     let cases = [busy(guard()), amount_as_text(), invalid()];
     assert_decides(CHAIN, cases, "Impossible(Some(2), Rejected: error)");
+    let cases = [(condition(), failed(Failure::Unclassified)), invalid()];
+    assert_decides(CHAIN, cases, "Impossible(Some(1), Rejected: error)");
 }
 
 #[test]

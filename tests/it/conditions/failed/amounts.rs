@@ -22,6 +22,34 @@ async fn next_to_a_mistyped_price_only_a_real_lack_of_stock_takes_the_alternativ
 }
 
 #[tokio::test]
+async fn next_to_a_mistyped_price_a_flag_that_is_really_false_takes_the_alternative() {
+    let mut trials = Trials::new().await;
+    let rows = [
+        (json!({ "is_closed": true, "price": "7" }), Alternative),
+        (json!({ "is_closed": false, "price": "7" }), AMOUNT_AS_TEXT),
+    ];
+    for (condition, flag) in [("is_closed = :f", false), ("is_closed <> :f", true)] {
+        let condition = format!("{condition} AND price = :p");
+        let values = json!({ ":f": flag, ":p": 7 });
+        trials.condition(&condition, values, &rows).await;
+    }
+
+    let rows = [
+        (json!({ "closed_at": 1, "price": "7" }), Alternative),
+        (json!({ "price": "7" }), AMOUNT_AS_TEXT),
+    ];
+    for condition in [
+        "attribute_not_exists(closed_at)",
+        "NOT attribute_exists(closed_at)",
+    ] {
+        let condition = format!("{condition} AND price = :p");
+        trials
+            .condition(&condition, json!({ ":p": 7 }), &rows)
+            .await;
+    }
+}
+
+#[tokio::test]
 async fn a_mistyped_amount_is_excused_only_if_that_attribute_is_tried_in_both_types() {
     let mut trials = Trials::new().await;
     let rows = [(

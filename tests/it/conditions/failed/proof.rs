@@ -47,6 +47,7 @@ async fn a_newer_message_whose_guard_is_false_fails_with_the_cause() {
         (SET_VERSION, PREVIOUS, Value::Null, NO_ITEM),
         (Update("ADD version :one"), PREVIOUS, json!({ "version": 6 }), EARLY),
         (Update("SET version = version + :one"), PREVIOUS, json!({ "version": 6 }), EARLY),
+        (Update("REMOVE a"), "expires > :now", json!({ "expires": "tomorrow" }), OTHER_TYPE),
         (Update("REMOVE a"), "stock >= :text", json!({ "stock": "10" }), AMOUNT_AS_TEXT),
     ];
     assert_ends(rows).await;
@@ -80,6 +81,7 @@ async fn a_message_is_stale_if_the_item_proves_it() {
         (SET_VERSION, PREVIOUS, json!({ "version": 9 }), Stale),
         (Update("ADD version :one"), PREVIOUS, json!({ "version": 8 }), Stale),
         (Update("SET version = version + :one"), PREVIOUS, json!({ "version": 9 }), Stale),
+        (Update("SET version = :one + version"), PREVIOUS, json!({ "version": 8 }), Stale),
         (SET_VERSION, "attribute_exists(id) AND version < :v", Value::Null, Stale),
     ];
     assert_ends(rows).await;
