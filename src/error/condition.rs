@@ -144,7 +144,7 @@ impl fmt::Display for ConditionError {
                 "other writers keep changing the item of {writes} in an alternative, so nothing was written. \
                  The condition that had failed on that item was true again before the alternative could be \
                  committed, even after {restarts} restarts. Read the item with a `Snapshot`, and decide in \
-                 the handler. More: docs/effects.md#create-an-item-if-it-is-missing"
+                 the handler. More: docs/effects.md#if-the-alternative-writes-the-same-item"
             ),
             Self::LostRace { writes } => write!(
                 f,
@@ -247,7 +247,7 @@ impl fmt::Display for SuspectWrite {
         };
         let section = match condition {
             SuspectCondition::OtherOrder | SuspectCondition::NoVersion => {
-                "docs/effects.md#add-a-guard-to-existing-items"
+                "docs/changing.md#add-a-guard-to-existing-items"
             }
             SuspectCondition::CoarserUnit { .. } => {
                 "docs/versions.md#if-versions-are-times-in-different-units"

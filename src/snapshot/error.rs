@@ -7,7 +7,7 @@ use crate::error::Chain;
 use crate::store::StoreError;
 use crate::transaction::field_advice::FieldAdvice;
 
-const MORE: &str = "More: docs/contention.md#if-a-save-is-refused";
+const MORE: &str = "More: docs/types.md#if-a-save-is-refused";
 
 /// The reason why a [`Snapshot`](crate::Snapshot) could not be read. `Display` and `Debug` write
 /// the table and every cause, but none of the item's values.

@@ -26,15 +26,14 @@ impl<R> Transaction<R> {
     /// commits the first one whose conditions hold. It does so no matter which condition of this
     /// transaction has failed.
     ///
-    /// An alternative can write the item whose condition has failed, for example to create
-    /// it. That write, or a check of the item, is committed only while each condition that has
-    /// failed on its item is still false. If another writer makes one true in between, the crate
-    /// starts again with this transaction, without running the handler. After ten such restarts, the
-    /// message fails with the reason `condition`.
+    /// An alternative can write or check the item whose condition has failed. It is then committed
+    /// only while each condition that has failed on that item is still false. If another writer makes
+    /// one true in between, the crate starts again with this transaction, without running the
+    /// handler. After ten such restarts, the message fails with the reason `condition`.
     ///
     /// **This does not protect two puts without
     /// [`key_attributes`](crate::IdempotencyBuilder::key_attributes):** see
-    /// `docs/effects.md#create-an-item-if-it-is-missing`.
+    /// `docs/effects.md#if-the-alternative-writes-the-same-item`.
     ///
     /// No `or_else` is committed if a version guard fails. Use [`if_stale`](Self::if_stale) for
     /// that case. Nor is one committed if an optimistic lock fails, such as that of a
@@ -53,19 +52,19 @@ impl<R> Transaction<R> {
     }
 
     /// Adds a transaction that is committed instead if a version guard fails, either in this
-    /// transaction or in one of its alternatives. Use it to undo the call of a step that sends its
-    /// downstream key, for example with a request for a refund: see
-    /// `docs/steps.md#if-your-commit-fails-after-the-call`.
+    /// transaction or in one of its alternatives. Use it for a write that an outdated message should
+    /// make, too.
     ///
     /// ```
     /// use lambda_idempotency::Transaction;
     /// use serde_json::json;
     ///
     /// let order = json!({ "order_id": "o-1", "version": 2 });
-    /// let refund = Transaction::new().put("refunds", json!({ "charge_id": "ch_42" }));
-    /// let transaction = Transaction::new()
+    /// let history = Transaction::new().put("history", &order);
+    /// let transaction = history
+    ///     .clone()
     ///     .put_if_newer("orders", order, "version")
-    ///     .if_stale(refund);
+    ///     .if_stale(history);
     /// # assert!(transaction.validate().is_ok());
     /// ```
     ///

@@ -40,7 +40,7 @@ impl Prepared {
         } else {
             "every duplicate would be applied again, because the transaction has no version guard. \
              Use `put_if_newer`, or mark your version check with `stale_if_condition_fails`. If your table \
-             has items already, first follow docs/effects.md#add-a-guard-to-existing-items"
+             has items already, first follow docs/changing.md#add-a-guard-to-existing-items"
         })
     }
 

@@ -198,7 +198,7 @@ impl<R> Transaction<R> {
     /// If the item is older, the whole message is outdated. None of the transaction's writes are
     /// applied and no result is stored. The outcome is `completed`, with the reason `stale`. A
     /// stored item that lacks the version attribute is replaced by any message, so if your table has
-    /// items already, follow `docs/effects.md#add-a-guard-to-existing-items`.
+    /// items already, follow `docs/changing.md#add-a-guard-to-existing-items`.
     ///
     /// **A guard drops the whole message, so a newer message must replace everything that the older
     /// one would have written,** apart from what [`if_stale`](Self::if_stale) repeats. The manual

@@ -30,7 +30,7 @@ impl Write {
                     "the version attribute {version:?} of the item for the table {table:?} is a date that \
                      does not begin with its year, so a newer one can sort before an older one. Store \
                      the time as a number, in a new attribute, which each stored item must get first. \
-                     More: docs/effects.md#add-a-guard-to-existing-items"
+                     More: docs/changing.md#add-a-guard-to-existing-items"
                 ));
             }
             Some(AttributeValue::S(ours)) => is_older_than(ours, &mut values),

@@ -216,7 +216,7 @@ impl Write {
     ///
     /// **A guard drops the whole message, so a newer message must replace everything that the older
     /// one would have written,** apart from what [`if_stale`](crate::Transaction::if_stale)
-    /// repeats. Otherwise, see `docs/effects.md#if-messages-set-different-attributes`.
+    /// repeats. Otherwise, see `docs/versions.md#if-messages-set-different-attributes`.
     ///
     /// Only versions and existence checks count as proof. If the guard is false only because of
     /// another part, such as `balance >= :n`, the message fails with the reason `condition`.
@@ -225,7 +225,7 @@ impl Write {
     /// Begin the condition with `attribute_not_exists(version) OR`, so that the first message can
     /// create the item. If the guard expects the previous version, do that only for the first
     /// version. If your table has items already, follow
-    /// `docs/effects.md#add-a-guard-to-existing-items`.
+    /// `docs/changing.md#add-a-guard-to-existing-items`.
     ///
     /// # Edge cases
     ///

@@ -77,6 +77,19 @@ async fn by_default_a_permanent_error_comes_back() {
 }
 
 #[tokio::test]
+async fn a_permanent_error_is_logged_as_the_page_shows() {
+    let sandbox = start().await;
+    let service = sandbox.idempotency().build().unwrap().sqs(pay);
+    let message = sqs::json(&json!({ "payment_id": "p-1", "amount": 0 }));
+    let line = crate::logs::line_of_failure(&sandbox, &service, &message).await;
+    let shown = crate::logs::line_on("errors.md");
+    assert_eq!(line["level"], shown["level"]);
+    for (name, value) in shown["fields"].as_object().unwrap() {
+        assert_eq!(line["fields"][name], *value, "{line}");
+    }
+}
+
+#[tokio::test]
 async fn a_rejected_message_completes() {
     let sandbox = start().await;
     let service = sandbox

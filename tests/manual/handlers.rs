@@ -8,6 +8,8 @@ use lambda_idempotency::{
 use lambda_idempotency_testing::{Sandbox, TestError, sqs};
 use serde_json::{Value, json};
 
+use crate::shown;
+
 #[derive(serde::Deserialize, serde::Serialize)]
 struct Order {
     order_id: String,
@@ -143,6 +145,27 @@ async fn a_sale_is_counted_once() -> Result<(), TestError> {
     }
     assert_eq!(sandbox.items::<Value>("products").await?[0]["sold"], 2);
     Ok(())
+}
+
+#[tokio::test]
+async fn three_orders_leave_the_items_that_the_page_shows() -> Result<(), TestError> {
+    let sandbox = shop().await?;
+    let service = sandbox.idempotency().build()?.sqs(save_order);
+    let service = service.key(Key::body("/order_id")?);
+    let rows = shown::table("handlers.md", "three messages");
+    shown::assert_stored(&sandbox, &service, &rows, ("products", "")).await?;
+    let bodies = rows[..2].iter().map(|row| serde_json::from_str(&row[0][0]));
+    let bodies: Vec<Value> = bodies.collect::<Result<_, _>>()?;
+    assert_eq!(sandbox.items::<Value>("orders").await?, bodies);
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_early_cancellation_leaves_the_items_that_the_page_shows() -> Result<(), TestError> {
+    let sandbox = shop().await?;
+    let service = sandbox.idempotency().build()?.sqs(apply);
+    let rows = shown::table("handlers.md", "arrive before its order");
+    shown::assert_stored(&sandbox, &service, &rows, ("orders", "")).await
 }
 
 #[tokio::test]

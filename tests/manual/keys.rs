@@ -7,6 +7,8 @@ use lambda_idempotency::{
 use lambda_idempotency_testing::{Gap, Queue, Request, Sandbox, SqsMessage, TestError, sqs};
 use serde_json::{Value, json};
 
+use crate::shown;
+
 #[derive(serde::Deserialize, serde::Serialize)]
 struct Payment {
     payment_id: String,
@@ -43,6 +45,28 @@ async fn deliver(
     let deliveries = sandbox.deliver(service, [&message]).await;
     let report = &deliveries.reports()[0];
     (report.outcome, report.reason)
+}
+
+#[tokio::test]
+async fn the_five_messages_end_as_the_page_shows() -> Result<(), TestError> {
+    let (sandbox, _) = start().await?;
+    let service = service(sandbox.idempotency())?;
+    for row in shown::table("keys.md", "five messages") {
+        shown::deliver(&sandbox, &service, &row).await;
+    }
+    assert_eq!(sandbox.items::<Value>("payments").await?.len(), 2);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_second_hold_ends_as_the_page_shows() -> Result<(), TestError> {
+    let (sandbox, idempotency) = start().await?;
+    let key = Key::parts([Key::body("/type")?, Key::body("/order_id")?]);
+    let service = idempotency.sqs(async |_: Message<Value>| Ok(())).key(key);
+    for row in shown::table("keys.md", "held, released and held again") {
+        shown::deliver(&sandbox, &service, &row).await;
+    }
+    Ok(())
 }
 
 #[tokio::test]

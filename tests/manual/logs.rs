@@ -3,8 +3,10 @@
 use std::io::Write;
 use std::sync::{Arc, Mutex};
 
-use lambda_idempotency::{EmbeddedMetrics, HandlerError, Key, Message, Outcome, Report};
-use lambda_idempotency_testing::{Sandbox, sqs};
+use lambda_idempotency::{
+    EmbeddedMetrics, HandlerError, Key, Message, Outcome, Report, SqsService,
+};
+use lambda_idempotency_testing::{Sandbox, SqsMessage, sqs};
 use lambda_runtime::tracing::subscriber;
 use serde_json::{Value, json};
 
@@ -29,8 +31,12 @@ async fn pay(_: Message<Value>) -> Result<(), HandlerError> {
     Err("the bank is closed".into())
 }
 
-#[tokio::test]
-async fn a_failure_is_logged_with_its_message() {
+/// Delivers a message that fails, and returns its log line.
+pub async fn line_of_failure<B: Send + 'static>(
+    sandbox: &Sandbox,
+    service: &SqsService<B>,
+    message: &SqsMessage,
+) -> Value {
     let output = Output::default();
     let writer = output.clone();
     let format = subscriber::fmt()
@@ -42,31 +48,29 @@ async fn a_failure_is_logged_with_its_message() {
     let _second = tracing::Dispatch::new(subscriber::registry());
     let _guard =
         tracing::subscriber::set_default(format.with_writer(move || writer.clone()).finish());
+    let delivered = sandbox.deliver(service, [message]).await;
+    delivered.assert_all(Outcome::Failed);
 
+    let log = String::from_utf8(output.0.lock().unwrap().clone()).unwrap();
+    let line = log.lines().find(|line| line.contains("message failed"));
+    serde_json::from_str(line.unwrap()).unwrap()
+}
+
+/// Returns the first block of JSON on a page.
+pub fn line_on(page: &str) -> Value {
+    let text = crate::shown::read(page);
+    let (_, rest) = text.split_once("```json").unwrap();
+    serde_json::from_str(rest.split_once("```").unwrap().0).unwrap()
+}
+
+#[tokio::test]
+async fn a_failure_is_logged_with_its_message() {
     let sandbox = Sandbox::builder().start().await.unwrap();
     let idempotency = sandbox.idempotency().consumer("payments").build().unwrap();
     let service = idempotency.sqs(pay).key(Key::body("/payment_id").unwrap());
     let message = sqs::json(&json!({ "payment_id": "p-1" })).with_id("m-1");
-    sandbox
-        .deliver(&service, [&message])
-        .await
-        .assert_all(Outcome::Failed);
-
-    let log = String::from_utf8(output.0.lock().unwrap().clone()).unwrap();
-    let line = log
-        .lines()
-        .find(|line| line.contains("message failed"))
-        .unwrap();
-    let line: Value = serde_json::from_str(line).unwrap();
-    let page = include_str!("../../docs/logs.md");
-    let block = page
-        .split("```json")
-        .nth(1)
-        .unwrap()
-        .split("```")
-        .next()
-        .unwrap();
-    let mut shown: Value = serde_json::from_str(block).unwrap();
+    let line = line_of_failure(&sandbox, &service, &message).await;
+    let mut shown = line_on("logs.md");
     shown["fields"]["duration_ms"] = line["fields"]["duration_ms"].clone();
     assert_eq!(shown, line, "{line:#}");
 }

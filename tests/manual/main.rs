@@ -63,6 +63,7 @@ mod reprocessing;
 mod retention;
 mod run;
 mod seats;
+mod shown;
 mod steps;
 mod streams;
 mod support;

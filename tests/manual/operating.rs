@@ -229,3 +229,28 @@ async fn after_a_restore_only_a_receiver_with_a_key_from_the_body_ships_once()
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn after_a_redrive_to_a_standard_queue_only_a_later_resend_restores_the_state()
+-> Result<(), TestError> {
+    let plan = |id, plan| sqs::json(&json!({ "request": id, "id": "c-1", "plan": plan }));
+    let (old, newer) = (plan("r-1", "gold"), plan("r-2", "canceled"));
+    let (same_id, new_id) = (newer.sent_again(), plan("r-3", "canceled"));
+    for (arrivals, end) in [
+        (vec![&newer, &old], "gold"),
+        (vec![&newer, &old, &same_id], "gold"),
+        (vec![&newer, &new_id, &old], "gold"),
+        (vec![&newer, &old, &new_id], "canceled"),
+    ] {
+        let (sandbox, idempotency) = start().await?;
+        let save =
+            async |message: Message<Value>| Ok(Transaction::new().put("orders", message.body));
+        let service = idempotency.sqs(save).key(Key::body("/request")?);
+        for message in arrivals {
+            let delivered = sandbox.deliver(&service, [message]).await;
+            assert!(delivered.coming_back().is_empty());
+        }
+        assert_eq!(sandbox.items::<Value>("orders").await?[0]["plan"], end);
+    }
+    Ok(())
+}

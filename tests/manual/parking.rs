@@ -312,3 +312,36 @@ async fn a_reprocessed_change_is_counted_and_only_a_guard_keeps_the_newer_state(
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn a_stale_item_lacks_its_other_writes_and_shows_that_only_once() -> Result<(), TestError> {
+    let (sandbox, idempotency, mut stream) = catalog().await?;
+    let save = |product: &Product| {
+        let count = Update::of("statistics").key("id", &product.id);
+        let count = Transaction::new().write(count.increment("changes", 1));
+        count.put_if_newer("products", product, "version")
+    };
+    for version in [1, 2] {
+        stream.put(
+            "tea",
+            &json!({ "id": "tea", "version": version, "is_deleted": false }),
+        );
+    }
+    let service = idempotency.kinesis(move |message: Message<Product, _>| async move {
+        match message.body.version {
+            1 => Err(HandlerError::permanent("a bug")),
+            _ => Ok(save(&message.body)),
+        }
+    });
+    drain(&sandbox, &mut stream, &service.park_permanent("parked")).await;
+
+    let item: Parked = sandbox.items("parked").await?.remove(0);
+    let deadline = sandbox.now() + Duration::from_secs(30);
+    for expected in [Done::Stale, Done::Duplicate(Some(()))] {
+        let work = async |_| Ok(save(&serde_json::from_str(&item.payload)?));
+        let done = idempotency.run(&item.redrive_key, &item.payload, deadline, work);
+        assert_eq!(done.await?, expected);
+    }
+    assert_eq!(sandbox.items::<Value>("statistics").await?[0]["changes"], 1);
+    Ok(())
+}

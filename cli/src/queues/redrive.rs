@@ -30,7 +30,7 @@ const MAY_LACK_NOTES: &str = "warning: the redrive has stopped early, so records
     DynamoDB deletes expired records. More: docs/redrive.md#notes-in-the-idempotency-table";
 
 const ORDER_WARNING: &str = "these messages come after the newer ones of their groups, so an old state can replace a newer \
-    one. First read docs/operating.md#before-you-redrive-a-fifo-queue";
+    one. First read docs/operating.md#before-you-redrive-old-messages";
 
 /// Runs `redrive`: moves the messages that would run, and with `--all` also those that the function
 /// would only delete.

@@ -116,8 +116,7 @@ impl<'e> Driver<'e> {
         let check = "Check at the provider whether a call must be undone";
         let line = if writes == CommittedWrites::Nothing && summary.has_called {
             format!(
-                "the message is stale, so it writes nothing, but {summary}. {check}. Request a \
-                 refund in `if_stale` only for a step that sends its downstream key. More: \
+                "the message is stale, so it writes nothing, but {summary}. {check}. More: \
                  docs/steps.md#if-your-commit-fails-after-the-call"
             )
         } else if is_first && summary.has_failed_run {

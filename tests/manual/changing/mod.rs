@@ -1,6 +1,7 @@
 //! The programs of `docs/changing.md`.
 
 mod flows;
+mod new_keys;
 
 use lambda_idempotency::stream::{KinesisRecord, StreamEvent};
 use lambda_idempotency::{

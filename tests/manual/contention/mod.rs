@@ -147,6 +147,39 @@ async fn a_join_keeps_what_an_admin_changes_meanwhile() -> Result<(), TestError>
 }
 
 #[tokio::test]
+async fn two_joins_end_as_the_page_shows() -> Result<(), TestError> {
+    for row in crate::shown::table("contention.md", "the same empty team") {
+        let (sandbox, has_snapshot) = (start().await?, row[0][0] != "put");
+        let (client, both_have_read) = (sandbox.client(), Arc::new(Barrier::new(2)));
+        let started = AtomicUsize::new(0);
+        let handler = move |message: Message<Join>| {
+            let is_first_run = started.fetch_add(1, Ordering::Relaxed) < 2;
+            let (get, both_have_read) = (get_team(&client), both_have_read.clone());
+            async move {
+                let (team, snapshot) = Snapshot::<Team>::read(get).await?;
+                if is_first_run {
+                    both_have_read.wait().await;
+                }
+                let mut team = team.unwrap_or_default();
+                team.members.push(message.body.user);
+                let item = json!({ "id": "t-1", "members": team.members });
+                Ok(match has_snapshot {
+                    true => Transaction::new().write(snapshot.save(&team)),
+                    false => Transaction::new().put("teams", item),
+                })
+            }
+        };
+        let service = sandbox.idempotency().build()?.sqs(handler);
+        for report in sandbox.deliver(&service, &joins(2)).await.reports() {
+            assert_eq!(report.outcome.as_str(), row[1][0]);
+        }
+        let team: Team = sandbox.items("teams").await?.remove(0);
+        assert_eq!(team.members.len().to_string(), row[2][0]);
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn the_races_of_ten_messages_more_than_double_the_requests() -> Result<(), TestError> {
     for (concurrency, runs, requests) in [(10, 19, 47), (1, 10, 20)] {
         let sandbox = start().await?;

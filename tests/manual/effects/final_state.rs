@@ -22,10 +22,11 @@ async fn save_unless_canceled(client: Client, order: Order) -> Result<Transactio
     let get = get.key("id", text(&order.id));
     let (stored, snapshot) = Snapshot::<Order>::read(get).await?;
     if let Some(stored) = stored {
-        if stored.version == order.version && stored != order {
+        let is_canceled = stored.status == "canceled";
+        if !is_canceled && stored.version == order.version && stored != order {
             return Err("two changes have the same version".into());
         }
-        if stored.status == "canceled" || stored.version >= order.version {
+        if is_canceled || stored.version >= order.version {
             // If your guard had an `if_stale`, return that transaction here.
             return Ok(Transaction::new());
         }
@@ -131,6 +132,16 @@ async fn with_a_snapshot_a_tie_still_fails() -> Result<(), TestError> {
     sandbox.seed("orders", [order("a", "paid", 2)]).await?;
     let tie = serde_json::from_value(order("a", "canceled", 2))?;
     assert!(save_unless_canceled(sandbox.client(), tie).await.is_err());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_copy_is_no_tie_after_another_program_has_canceled_its_order() -> Result<(), TestError> {
+    let sandbox = Sandbox::builder().table("orders", ["id"]).start().await?;
+    sandbox.seed("orders", [order("a", "canceled", 2)]).await?;
+    let copy = serde_json::from_value(order("a", "paid", 2))?;
+    let transaction = save_unless_canceled(sandbox.client(), copy).await;
+    assert!(transaction.unwrap().writes().is_empty());
     Ok(())
 }
 

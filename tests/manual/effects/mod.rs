@@ -12,14 +12,17 @@ mod remedies;
 use lambda_idempotency::{
     HandlerError, Key, Message, Outcome, Reason, SqsService, Transaction, Update,
 };
-use lambda_idempotency_testing::{Sandbox, TestError, sqs};
+use lambda_idempotency_testing::{Mode, Sandbox, TestError, sqs};
 use serde_json::{Value, json};
+
+use crate::shown;
 
 #[derive(serde::Deserialize, serde::Serialize)]
 struct Order {
     order_id: String,
     sku: String,
     quantity: u32,
+    #[serde(default)]
     version: u64,
 }
 
@@ -82,17 +85,17 @@ async fn pay(message: Message<Order>) -> Result<Transaction, HandlerError> {
         .step("charge", |key| charge_card(order, key))
         .await?;
 
-    let refund = Transaction::new().put("refunds", json!({ "charge_id": charge_id }));
+    let review = Transaction::new().put("reviews", json!({ "charge_id": charge_id }));
     Ok(Transaction::new()
         .put_if_newer("orders", order, "version")
-        .if_stale(refund))
+        .if_stale(review))
 }
 
 async fn shop() -> Result<Sandbox, TestError> {
     let tables = Sandbox::builder()
         .table("orders", ["order_id"])
         .table("rejected_orders", ["order_id"])
-        .table("refunds", ["charge_id"])
+        .table("reviews", ["charge_id"])
         .table("stock", ["sku"]);
     let sandbox = tables.start().await?;
     sandbox
@@ -128,6 +131,74 @@ async fn a_failed_condition_fails_the_message_or_commits_the_alternative() -> Re
     assert!(sandbox.items::<Value>("orders").await?.is_empty());
     assert_eq!(sandbox.items::<Value>("rejected_orders").await?.len(), 1);
     Ok(())
+}
+
+#[tokio::test]
+async fn a_sold_out_order_ends_as_the_page_shows() -> Result<(), TestError> {
+    let sandbox = shop().await?;
+    let idempotency = sandbox.idempotency().build()?;
+    let mut rows = shown::table("effects.md", "five packets");
+    shown::assert_stored(
+        &sandbox,
+        &idempotency.sqs(reserve),
+        &rows,
+        ("stock", "/quantity"),
+    )
+    .await?;
+
+    crate::page_has(
+        "effects.md",
+        "`o-2` now ends as `completed`, with the reason `alternative`",
+    );
+    rows[1][1] = vec!["completed".to_owned(), "alternative".to_owned()];
+    shown::deliver(&sandbox, &idempotency.sqs(reserve_or_reject), &rows[1]).await;
+    for (table, id) in [("orders", "o-1"), ("rejected_orders", "o-2")] {
+        let orders = sandbox.items::<Order>(table).await?;
+        assert_eq!(
+            Vec::from_iter(orders.iter().map(|order| &order.order_id)),
+            [id]
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_restock_before_the_alternative_restarts_the_order() -> Result<(), TestError> {
+    let reserve_or_reorder = async |message: Message<Order>| {
+        let reorder = Update::of("stock").key("sku", "tea");
+        let reorder = reorder.set("status = :status").value(":status", "reorder");
+        let accept = reserve(message).await?;
+        Ok(accept.or_else(Transaction::new().write(reorder)))
+    };
+    let function = |sandbox: Sandbox| {
+        let service = sandbox.idempotency().build()?.sqs(reserve_or_reorder);
+        Ok(service.key(Key::body("/order_id")?))
+    };
+    // A restock clears the mark, so a mark at the end was set although there was enough.
+    let restock = async |sandbox: Sandbox| {
+        let tea = json!({ "sku": "tea", "quantity": 20 });
+        sandbox.seed("stock", [tea]).await
+    };
+    let is_not_marked = async |sandbox: Sandbox| {
+        let left = 20 - 6 * sandbox.items::<Value>("orders").await?.len();
+        let tea = json!({ "sku": "tea", "quantity": left });
+        assert_eq!(sandbox.items::<Value>("stock").await?, [tea]);
+        Ok(())
+    };
+    let order = sqs::json(&json!({ "order_id": "o-1", "sku": "tea", "quantity": 6 }));
+    let test = shop().await?.every_fault().modes([Mode::ClaimFirst]);
+    let test = test.meanwhile(restock);
+    test.run(function, [&order], is_not_marked).await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_late_version_ends_as_the_page_shows() -> Result<(), TestError> {
+    let sandbox = shop().await?;
+    let key = Key::parts([Key::body("/order_id")?, Key::body("/version")?]);
+    let service = sandbox.idempotency().build()?.sqs(save_newest).key(key);
+    let rows = shown::table("effects.md", "arrives before version 1");
+    shown::assert_stored(&sandbox, &service, &rows, ("orders", "/quantity")).await
 }
 
 #[tokio::test]
@@ -170,14 +241,14 @@ async fn an_older_version_is_stale() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-async fn an_outdated_message_requests_a_refund() -> Result<(), TestError> {
+async fn an_outdated_message_stores_its_charge_for_a_review() -> Result<(), TestError> {
     let sandbox = shop().await?;
     let service = sandbox.idempotency().strict_steps().build()?.sqs(pay);
     let service = service.key(Key::message_id());
     assert_eq!(deliver(&sandbox, &service, 1, 2).await, COMPLETED);
     assert_eq!(deliver(&sandbox, &service, 1, 1).await, ALTERNATIVE);
     assert_eq!(
-        sandbox.items::<Value>("refunds").await?,
+        sandbox.items::<Value>("reviews").await?,
         [json!({ "charge_id": "ch_42" })]
     );
     Ok(())

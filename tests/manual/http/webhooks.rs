@@ -339,3 +339,33 @@ async fn a_constant_route_keeps_the_keys_of_a_deployed_webhook() -> Result<(), T
     assert!(retry.headers().contains_key("idempotent-replayed"));
     Ok(())
 }
+
+#[tokio::test]
+async fn an_ignored_copy_uses_up_the_key_unless_the_decoder_answers_it() -> Result<(), TestError> {
+    for (is_ignored_by_decoder, stored) in [(false, 0), (true, 1)] {
+        let sandbox = Sandbox::builder().table("events", ["id"]).start().await?;
+        let service = sandbox.idempotency().build()?.http_with(
+            move |request| {
+                let event: Value = serde_json::from_slice(request.body())?;
+                if is_ignored_by_decoder && event["api_version"] == "old" {
+                    return Err(Reply::new(StatusCode::OK, "").into());
+                }
+                Ok(event)
+            },
+            async |request: HttpRequest<Value>| {
+                Ok(match request.body["api_version"] == "old" {
+                    true => Transaction::new(),
+                    false => Transaction::new().put("events", &request.body),
+                })
+            },
+        );
+        let service = service.scope(Scope::anonymous()).key_at("/id")?;
+        let service = service.fingerprint_at("/data")?;
+        for api_version in ["old", "new", "old", "new"] {
+            let copy = signed(&json!({ "id": "e-1", "api_version": api_version, "data": {} }));
+            assert!(service.process(copy).await.status().is_success());
+        }
+        assert_eq!(sandbox.items::<Value>("events").await?.len(), stored);
+    }
+    Ok(())
+}

@@ -2,6 +2,8 @@
 
 mod key_forms;
 mod lookups;
+mod pending;
+mod personal_data;
 mod random_ids;
 mod refunds;
 mod stuck;

@@ -1,11 +1,11 @@
-//! The refund of "If your commit fails after the call" in `docs/steps.md`.
+//! Why "If your commit fails after the call" in `docs/steps.md` leaves a refund to a person.
 
 use lambda_idempotency::{HandlerError, Message, Outcome, SqsService, Transaction, Update};
-use lambda_idempotency_testing::{Sandbox, TestError};
+use lambda_idempotency_testing::{Queue, Sandbox, TestError};
 use serde_json::{Value, json};
 
 use super::{Bank, Order, order, with_steps};
-use crate::bank::{self, Rules};
+use crate::bank::{self, Fate, Rules};
 use crate::in_use::{Rollout, in_use};
 use crate::support::DAY;
 
@@ -89,7 +89,6 @@ async fn a_refund_after_a_resend_is_right_only_with_the_downstream_key() -> Resu
     Ok(())
 }
 
-/// The page warns of this.
 #[tokio::test]
 async fn a_copy_that_outlasts_its_record_refunds_the_orders_charge() -> Result<(), TestError> {
     let tables = Sandbox::builder().table("orders", ["id"]);
@@ -109,6 +108,37 @@ async fn a_copy_that_outlasts_its_record_refunds_the_orders_charge() -> Result<(
         let delivered = sandbox.deliver(&function, [&order]).await;
         delivered.assert_all(outcome);
         assert_eq!(is_paid_once(&sandbox).await?, is_paid);
+    }
+    Ok(())
+}
+
+/// The charge times out, and the provider's webhook stores the order before the retry.
+#[tokio::test]
+async fn after_a_webhook_the_alternative_names_the_paying_charge_or_the_message_is_a_dead_letter()
+-> Result<(), TestError> {
+    for (requests_refunds, dead_letters) in [(true, 0), (false, 1)] {
+        let tables = Sandbox::builder().table("orders", ["id"]);
+        let sandbox = tables.table("refunds", ["id"]).start().await?;
+        bank::Bank::of(&sandbox).begin_with(&[Fate::LosesItsAnswer]);
+        let design = Design {
+            sends_downstream_key: true,
+            has_version_guard: false,
+            requests_refunds,
+        };
+        let (function, mut queue) = (service(&sandbox, design)?, Queue::new());
+        queue.send([&order(40)]);
+        queue
+            .poll(&sandbox, &function)
+            .await
+            .unwrap()
+            .assert_all(Outcome::Failed);
+        sandbox
+            .seed("orders", [json!({ "id": "o-1", "charge_id": "ch_42" })])
+            .await?;
+        queue.drain(&sandbox, &function).await;
+        assert_eq!(queue.dead_letters().len(), dead_letters);
+        assert_eq!(bank::Bank::of(&sandbox).paid_ids(), ["ch_42"]);
+        assert_eq!(is_paid_once(&sandbox).await?, !requests_refunds);
     }
     Ok(())
 }

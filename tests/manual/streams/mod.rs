@@ -165,6 +165,63 @@ async fn the_total_follows_the_table() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+async fn a_total_is_right_only_if_it_starts_from_the_existing_sales() -> Result<(), TestError> {
+    for (start, end) in [(0, -10), (40, 30)] {
+        let sandbox = sandbox().await?;
+        let mut stream = Stream::dynamodb("sales", sandbox.clock());
+        let idempotency = sandbox.idempotency().build()?;
+        stream.put("s-1", &sale("s-1", 40));
+        let ignore = idempotency.dynamodb_stream(async |_: Changed<Sale>| Ok(()));
+        crate::support::drain(&sandbox, &mut stream, &ignore).await;
+
+        sandbox
+            .seed("totals", [json!({ "shop": "north", "revenue": start })])
+            .await?;
+        stream.put("s-1", &sale("s-1", 30));
+        drain(&sandbox, stream, &idempotency.dynamodb_stream(follow)).await;
+        assert_eq!(revenue(&sandbox).await?, end);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_correction_repeats_what_a_run_has_committed_unless_that_is_undone()
+-> Result<(), TestError> {
+    for (is_undone, end) in [(false, 70), (true, 30)] {
+        let sandbox = sandbox().await?;
+        let idempotency = sandbox.idempotency().build()?;
+        let inner = idempotency.clone();
+        let service = idempotency.kinesis(move |message: Message<Sale, KinesisRecord>| {
+            let inner = inner.clone();
+            async move {
+                let sale = &message.body;
+                let add =
+                    async |_| Ok(Transaction::new().write(add_to_total(&sale.shop, sale.amount)));
+                inner
+                    .run(sale.sale_id.as_str(), &sale.amount, message.deadline(), add)
+                    .await?;
+                match sale.amount {
+                    40 => Err(HandlerError::from("the amount is wrong")),
+                    _ => Ok(()),
+                }
+            }
+        });
+        let mut stream = Stream::kinesis("sales", sandbox.clock()).max_retry_attempts(0);
+        stream.put("north", &sale("s-1", 40));
+        crate::support::drain(&sandbox, &mut stream, &service).await;
+        if is_undone {
+            sandbox
+                .seed("totals", [json!({ "shop": "north", "revenue": 0 })])
+                .await?;
+        }
+        stream.put("north", &sale("s-1-corrected", 30));
+        drain(&sandbox, stream, &service).await;
+        assert_eq!(revenue(&sandbox).await?, end);
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn each_change_counts_once_under_every_fault() -> Result<(), TestError> {
     let sandbox = sandbox().await?;
     let mut stream = Stream::dynamodb("sales", sandbox.clock()).shards(8);

@@ -237,7 +237,7 @@ pub(super) fn shared(mapping: &Mapping, _: &Function) -> Verdict {
         "the consumers share the partitions: records of one key can run at the same time and out of \
          order"
             .to_owned(),
-        "remove ConsumptionMode # only before the first deployment. Or ignore this if each item was stored with a version guard: see docs/effects.md#add-a-guard-to-existing-items",
+        "remove ConsumptionMode # only before the first deployment. Or ignore this if each item was stored with a version guard: see docs/changing.md#add-a-guard-to-existing-items",
         "",
     )
 }

@@ -77,7 +77,7 @@ const RESERVE: Duration = Duration::from_secs(1);
 /// - If the function crashes while it moves a message, the DLQ can contain that message twice.
 /// - Moving a message adds up to four message attributes, which your key must not depend on. A
 ///   message without room for them may be redelivered instead. See
-///   `docs/errors.md#the-attributes-of-a-dlq-message`.
+///   `docs/redrive.md#the-attributes-of-a-dlq-message`.
 #[derive(Clone)]
 pub struct SqsRetries {
     clients: Clients,

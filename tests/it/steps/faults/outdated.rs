@@ -40,7 +40,10 @@ async fn a_failed_version_guard_commits_no_or_else_and_a_call_gets_one_warning()
         let mut levels = logs.levels();
         levels.retain(|level| *level < Level::INFO);
         assert_eq!(levels, vec![Level::WARN; warnings], "{call}");
-        assert_eq!(logs.text().matches("`if_stale`").count(), warnings);
+        assert_eq!(
+            logs.text().matches("the message is stale").count(),
+            warnings
+        );
     }
 }
 
@@ -84,7 +87,10 @@ async fn if_stale_is_committed_after_a_failed_guard_and_after_no_other_condition
             end,
             "{first} {second}"
         );
-        assert_eq!(logs.text().contains("`if_stale`"), end == Ok(Done::Stale));
+        assert_eq!(
+            logs.text().contains("the message is stale"),
+            end == Ok(Done::Stale)
+        );
     }
 }
 
