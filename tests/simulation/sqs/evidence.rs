@@ -124,6 +124,14 @@ pub fn goes_on(world: &mut World, from: Sender, record_id: &str) {
     world.evidence.attempts.entry(attempt).or_default();
 }
 
+/// Starts the time of an attempt's commit, which includes any wait for another commit on its items.
+pub fn handler_ended(world: &mut World, invocation: u64, record_id: String) {
+    let now = world.now;
+    if let Some(attempt) = world.evidence.attempts.get_mut(&(invocation, record_id)) {
+        attempt.commits.first.get_or_insert(now);
+    }
+}
+
 pub fn sent(world: &mut World, from: Sender, request: &Request) {
     let now = world.now;
     let batch = world.evidence.batches.entry(from.invocation).or_default();

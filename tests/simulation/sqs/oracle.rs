@@ -392,7 +392,11 @@ pub fn handler_starts(world: &mut World, by: Sender, key: &str) -> (u64, Option<
 }
 
 pub fn handler_ended(world: &mut World, run: u64) {
-    world.oracle.running.retain(|running| running.run != run);
+    let mut running = world.oracle.running.iter();
+    if let Some(at) = running.position(|running| running.run == run) {
+        let ended = world.oracle.running.remove(at);
+        evidence::handler_ended(world, ended.invocation, record_id(&ended.key));
+    }
 }
 
 /// Checks the library's report about a message.
