@@ -56,7 +56,7 @@ async fn compare(sequences: u64) -> BTreeMap<&'static str, u32> {
             history: Vec::new(),
             ..pair
         };
-        pair.put(pair.tables.quotas(), quota::of_yesterday()).await;
+        pair.put(pair.tables.quotas(), quota::initial_item()).await;
         let tries = Item::from([("id".to_owned(), text("tries"))]);
         pair.put(pair.tables.accounts(), tries).await;
         for step in 0..STEPS {

@@ -21,9 +21,12 @@ use crate::world::MILLI;
 
 pub const CONSUMER: &str = "sim";
 
-/// The most requests that a message needs without faults: a claim or a look, five transactions
-/// if its chain restarts, a step with its name and its claim anew, and a release or a read.
-const MOST_REQUESTS: u64 = 10;
+/// The most requests that a message needs without faults: a claim or a look, three transactions,
+/// a step with its name and its claim anew, and a release or a read.
+const MOST_REQUESTS: u64 = 8;
+
+/// The transactions that the quota's chain sends again after its one restart.
+const RESTART_REQUESTS: u64 = 2;
 
 /// The most groups that a message joins before it is committed alone. Groups of several messages
 /// are counted on one of them.
@@ -451,9 +454,10 @@ pub fn reported(
     if report.outcome == Outcome::Skipped || report.outcome == Outcome::Unprotected {
         world.violate(|| format!("{id} is {}: no one requested that", report.outcome));
     }
+    let restart = RESTART_REQUESTS * u64::from(order.work == Work::Quota);
     let most = match started_in_peace {
-        true if world.setup.may_group() => MOST_REQUESTS + MOST_GROUPS,
-        true => MOST_REQUESTS,
+        true if world.setup.may_group() => MOST_REQUESTS + MOST_GROUPS + restart,
+        true => MOST_REQUESTS + restart,
         false => 40 + 4 * report.duration.as_secs(),
     };
     if report.reruns > 0 {

@@ -46,7 +46,7 @@ fn item(period: &str, hits: i64) -> Item {
 }
 
 /// Returns the item before any message has come.
-pub fn of_yesterday() -> Item {
+pub fn initial_item() -> Item {
     item(YESTERDAY, 500)
 }
 

@@ -155,7 +155,7 @@ impl Simulation {
         let setup = world.setup.clone();
         world.note("seed", || format!("{setup:#?}"));
         let quotas = world.tables.quotas();
-        world.memory.put(&quotas, quota::of_yesterday());
+        world.memory.put(&quotas, quota::initial_item());
         for message in 0..world.queue.messages.len() {
             let arrives = world.queue.messages[message].arrives;
             world.at(arrives, Event::Arrive(message));
