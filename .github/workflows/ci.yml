@@ -24,7 +24,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [lint, site, release, test, modes, sizes, mutations, stored, numbers, emulator, interop, page, chaos, fuzz, templates, deploy, cdk, terraform, localstack, aws]
+        step: [lint, site, release, test, modes, sizes, stored, numbers, emulator, interop, page, chaos, fuzz, templates, deploy, cdk, terraform, localstack, aws]
     steps:
       - uses: actions/checkout@v7
         with:

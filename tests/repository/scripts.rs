@@ -72,10 +72,7 @@ impl Tools {
 
 /// Returns every script that a person starts, by its path in the repository.
 fn scripts() -> Vec<String> {
-    let mut found = vec![
-        ".ci/run".to_owned(),
-        "tests/fuzz/libfuzzer/run.sh".to_owned(),
-    ];
+    let mut found = vec![".ci/run".to_owned()];
     let mut directories = vec!["benches".to_owned(), "localstack".to_owned()];
     for entry in fs::read_dir(Path::new(REPOSITORY).join("tests")).expect("the tests") {
         let name = entry.expect("an entry").file_name();

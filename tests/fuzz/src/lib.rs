@@ -1,5 +1,4 @@
-//! Bad bytes: one function per target, driven by `cargo run -p fuzz --profile fuzz` on any
-//! toolchain, and by libFuzzer (see `libfuzzer/`) where it is available.
+//! Bad bytes: one function per target, driven by `cargo run -p fuzz --profile fuzz`.
 //!
 //! Each takes any bytes, passes them to the crate through its public API, and panics if a property
 //! does not hold. Each file begins with the form of its input; every input is legal.
