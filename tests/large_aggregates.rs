@@ -99,6 +99,7 @@ async fn handled(parks: bool, succeeds: bool) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn all_parts_run() {
     if child::is_child_with(&[]) {
         assert_eq!(handled(false, true).await, AGGREGATES * PARTS);
@@ -106,6 +107,7 @@ async fn all_parts_run() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn all_parts_run_with_parking() {
     if child::is_child_with(&[]) {
         assert_eq!(handled(true, true).await, AGGREGATES * PARTS);
@@ -113,6 +115,7 @@ async fn all_parts_run_with_parking() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_ordering_key_stays_stopped_after_its_first_failure() {
     if child::is_child_with(&[]) {
         assert_eq!(handled(true, false).await, usize::from(KEYS));

@@ -152,7 +152,7 @@ async fn two_requests_for_one_user_both_complete() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_user_is_erased_under_every_fault() -> Result<(), TestError> {
     let (sandbox, request) = (start().await?, erasure("r-1"));
     add_items(&sandbox, 0..3, 1).await?;

@@ -106,7 +106,7 @@ async fn the_gap_of_two_messages_at_once_is_harmless_only_within_one_group() -> 
 
 /// In provisioned mode, a batch can have 1,000 message groups of ten messages each.
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_batch_of_ten_thousand_keeps_the_order_of_each_group() -> Result<(), TestError> {
     let sandbox = Sandbox::builder().table("groups", ["id"]).start().await?;
     let have_failed = Mutex::new(HashSet::new());

@@ -63,7 +63,7 @@ fn service(sandbox: Sandbox) -> Result<SqsService<Order>, TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn two_lines_with_try_join_are_reserved_once_under_every_fault() -> Result<(), TestError> {
     let tables = Sandbox::builder().table("stock", ["id"]);
     let sandbox = tables.table("orders", ["id"]).start().await?;

@@ -60,7 +60,7 @@ async fn total<B: Send + 'static>(
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn readings_that_are_sent_twice_count_once_only_with_their_fields_as_the_key()
 -> Result<(), TestError> {
     let key = Key::parts([Key::body("/device")?, Key::body("/measured_at")?]);

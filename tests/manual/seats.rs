@@ -123,7 +123,7 @@ async fn ten_bookings_of_one_batch_complete_in_their_first_delivery() -> Result<
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_seat_is_sold_and_charged_once_under_every_fault() -> Result<(), TestError> {
     for seats in [1, 2] {
         let sandbox = show_with(seats).await?;

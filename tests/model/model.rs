@@ -78,7 +78,7 @@ fn different_clocks() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn without_fingerprints() {
     let protocol = with(Protocol::one_key(2), |protocol| {
         everything(protocol);
@@ -88,7 +88,7 @@ fn without_fingerprints() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn three_deliveries_of_one_key() {
     let once_again = with(Protocol::one_key(3), |protocol| protocol.again = 1);
     check::holds("one key, 3 deliveries", once_again);
@@ -124,7 +124,7 @@ fn groups_claiming_first() -> Protocol {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn groups_that_claim_first() {
     check::holds("two keys, groups that claim first", groups_claiming_first());
     let with_conditions = with(groups_claiming_first(), |protocol| {
@@ -134,7 +134,7 @@ fn groups_that_claim_first() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn claims_in_groups() {
     let one_key = with(Protocol::one_key(2), |protocol| {
         everything(protocol);
@@ -150,7 +150,7 @@ fn claims_in_groups() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn every_message_completes_once_faults_end() {
     let one_key = with(Protocol::one_key(2), |protocol| {
         everything(protocol);

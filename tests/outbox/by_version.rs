@@ -40,6 +40,7 @@ async fn a_message_that_every_duplicate_would_send_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_guarded_write_sends_its_message_once_under_every_fault() -> Tested {
     let function = |lab: Sandbox| {
         Ok(by_version(&lab, |version| {

@@ -48,7 +48,7 @@ async fn an_order_becomes_one_parcel() -> Tested {
 
 /// O1, O2, O3, O5.
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn two_orders_for_the_last_unit_become_one_parcel_and_one_mail() -> Tested {
     let lab = start().await;
     stock(&lab, 1).await?;

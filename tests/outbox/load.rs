@@ -77,7 +77,7 @@ fn long_groups_hold_up_nothing_else_in_their_queue() -> Tested {
 
 /// O4, O6.
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 fn what_does_not_fit_into_memory_is_read_once_more_and_sent_once_in_order() -> Tested {
     let grouped = [(MAIL, "g"), (MAIL, "g"), (SHIPPING, "")];
     for messages in [grouped.as_slice(), &[(MAIL, ""); 10]] {
@@ -265,7 +265,7 @@ fn a_large_batch_near_its_deadline_removes_what_it_sent_next_to_a_silent_queue()
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 fn a_batch_leaves_to_the_relay_what_follows_its_first_32_megabytes() -> Tested {
     let (timed, logs) = (with_mail_after::<SILENT>(), crate::logs::Logs::listen());
     let shop = timed

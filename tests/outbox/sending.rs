@@ -65,7 +65,7 @@ async fn silent_queues_cost_two_seconds_and_a_silent_table_two_more() -> Tested 
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn near_the_deadline_a_silent_queue_leaves_time_to_remove_the_rest() -> Tested {
     let lab = start().await;
     let shop = shop(&lab, |order| place(order).send("mail", order));

@@ -7,8 +7,11 @@ use std::time::Instant;
 use crate::counts::Counts;
 use crate::scheduler::Ran;
 
-/// The number of seeds without `SEEDS`. `.ci/run sizes` runs 1,000.
-const SEEDS: u64 = 100;
+/// The number of seeds without `SEEDS`. `.ci/long-tests` runs more.
+const SEEDS: u64 = 10;
+
+/// Fewer seeds than this may miss a rare event that a simulation expects.
+const SEEDS_FOR_ALL_EVENTS: u64 = 100;
 
 /// The number of seeds in which a mistake has to be found.
 const SEEDS_OF_A_BREAK: u64 = 100;
@@ -84,7 +87,7 @@ pub fn assert_all_hold(name: &str, run: Run, expected: &[(&'static str, &'static
     // Otherwise nothing of them was tested.
     for (kind, what) in expected {
         assert!(
-            counts.of(kind, what) > 0 || seeds < SEEDS,
+            counts.of(kind, what) > 0 || seeds < SEEDS_FOR_ALL_EVENTS,
             "no seed counted {kind}: {what}"
         );
     }

@@ -75,7 +75,7 @@ async fn expect_one_parcel(lab: Sandbox) -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn an_order_has_one_charge_and_one_parcel_under_every_fault_of_the_shop()
 -> Result<(), TestError> {
     let invariant = async |lab: Sandbox| {
@@ -100,6 +100,7 @@ async fn an_order_has_one_charge_and_one_parcel_under_every_fault_of_the_shop()
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn two_copies_are_one_parcel_under_every_fault_of_the_warehouse() -> Result<(), TestError> {
     let lab = sandbox().await?;
     // The shop has sent its messages, and crashes before it removes them.

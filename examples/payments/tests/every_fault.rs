@@ -37,7 +37,7 @@ fn payment(id: &str, account: &str, amount: u64) -> SqsMessage {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn no_fault_changes_a_balance_by_a_cent() -> Result<(), TestError> {
     let lab = Sandbox::builder()
         .table("payments", ["id"])
@@ -67,6 +67,7 @@ async fn no_fault_changes_a_balance_by_a_cent() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn no_fault_charges_a_payment_twice() -> Result<(), TestError> {
     let lab = Sandbox::builder()
         .table("payments", ["id"])

@@ -149,6 +149,7 @@ async fn is_paid_once(lab: Sandbox) -> Result<(), TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn an_order_keeps_a_payment_that_arrives_meanwhile() -> Result<(), TestError> {
     let (lab, _) = start(SECRET).await?;
     let test = lab.every_fault().modes([Mode::ClaimFirst]);
@@ -162,6 +163,7 @@ async fn an_order_keeps_a_payment_that_arrives_meanwhile() -> Result<(), TestErr
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_payment_is_kept_if_its_order_is_sent_again_meanwhile() -> Result<(), TestError> {
     let (lab, mut shop) = start(SECRET).await?;
     shop.call(order("k-1", 4000)).await?;

@@ -195,6 +195,7 @@ fn a_small_text_can_not_be_unpacked_to_gigabytes() {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn a_large_packed_array_can_be_indexed_but_not_read_whole() {
     let key = |rest: &str, zeros: usize, text: usize| {
         let zeros = "0,".repeat(zeros);

@@ -87,7 +87,7 @@ async fn tried(skus: &'static [&'static str], mistake: Mistake) -> Result<Cases,
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_handler_that_loses_entries_of_a_batch_is_caught() {
     let partly = "processes only its first entry\nthe invariant is broken";
     fails_with(tried(&["s-1", "s-2"], KeepsLastAnswer).await, partly);
@@ -129,7 +129,7 @@ async fn mark(client: Client) -> Result<Vec<bool>, HandlerError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_handler_that_checks_only_its_first_statement_is_caught() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         Ok(lab.idempotency().build()?.sqs(move |_: Message<u32>| {
@@ -178,7 +178,7 @@ async fn a_partly_sent_batch_also_names_its_rejected_entry() -> Result<(), TestE
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_handler_that_takes_one_entry_for_its_whole_batch_is_caught() -> Result<(), TestError> {
     async fn write(lab: Sandbox) -> Result<(), HandlerError> {
         let mut batch = lab.client().batch_write_item();

@@ -48,7 +48,7 @@ async fn on_an_event(cases: EveryFault, between: Between) -> Result<Cases, TestE
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn events_and_fifo_messages_are_redelivered_early_after_each_kind_of_failure()
 -> Result<(), TestError> {
     for (between, words) in [
@@ -92,7 +92,7 @@ async fn an_event_without_a_claim_is_redelivered_at_once_after_a_crash_at_a_call
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_new_message_id_meets_the_mark_that_a_crash_has_left_in_a_table() -> Result<(), TestError>
 {
     async fn pay(lab: Sandbox, message: Message<Order>) -> Result<(), HandlerError> {
@@ -134,7 +134,7 @@ async fn a_new_message_id_meets_the_mark_that_a_crash_has_left_in_a_table() -> R
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_call_that_only_another_order_reaches_meets_a_second_sending() -> Result<(), TestError> {
     async fn settle(lab: Sandbox, message: Message<Order>) -> Result<(), HandlerError> {
         let calls = lab.fake::<Calls>();

@@ -55,6 +55,7 @@ async fn read(lab: Sandbox, is_consistent: bool) {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_gap_fails_the_test_unless_it_is_accepted_by_name() -> Result<(), TestError> {
     let (lab, messages) = (shop().await?, [order("o-1"), sqs::text("poison")]);
     let run =
@@ -190,6 +191,7 @@ async fn a_read_that_can_be_stale_or_race_is_named() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_read_need_not_be_consistent_if_each_commit_has_an_optimistic_lock()
 -> Result<(), TestError> {
     let item = || serde_json::json!({ "sku": "s-2", "version": 0 });
@@ -396,7 +398,7 @@ async fn a_step_that_calls_no_fake_of_its_sandbox_is_named() -> Result<(), TestE
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_read_in_a_statement_or_a_transaction_is_named() -> Result<(), TestError> {
     for text in ["SELECT * FROM \"stock\"", "select sku from stock"] {
         let select = move |lab: Sandbox| async move {
@@ -496,7 +498,7 @@ async fn a_condition_check_is_no_write() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn retries_that_outlast_an_overload_are_named() -> Result<(), TestError> {
     async fn save(lab: Sandbox) -> Result<(), HandlerError> {
         let put = lab
@@ -558,7 +560,7 @@ async fn a_failure_names_the_mistakes_of_the_test_itself() -> Result<(), TestErr
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_machine_that_stalls_during_an_overload_is_not_taken_for_a_long_pause()
 -> Result<(), TestError> {
     static HAS_STALLED: AtomicBool = AtomicBool::new(false);

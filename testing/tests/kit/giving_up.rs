@@ -44,7 +44,7 @@ async fn write_batch(lab: Sandbox, attempts: usize) -> Result<(), HandlerError> 
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn only_a_loop_that_drops_unprocessed_entries_is_caught() -> Result<(), TestError> {
     fails_with(
         tried(|lab, _| write_batch(lab, 3)).await,
@@ -68,7 +68,7 @@ async fn put_twice(lab: Sandbox, retried: Option<&str>) -> Result<(), HandlerErr
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_loop_that_drops_its_last_error_is_caught() {
     let end = tried(|lab, _| put_twice(lab, Some("ThrottlingException")));
     fails_with(end.await, "throttled (its retries fail, too)");
@@ -77,7 +77,7 @@ async fn a_loop_that_drops_its_last_error_is_caught() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn taking_a_canceled_partiql_transaction_for_a_duplicate_is_caught() {
     let end = tried(|lab, _| async move {
         let insert = r#"INSERT INTO "orders" VALUE {'order_id':'o-1'}"#;
@@ -107,7 +107,7 @@ async fn taking_a_run_in_progress_for_done_is_caught() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn taking_an_unknown_outcome_for_done_is_caught() {
     let end = tried(|lab, message| async move {
         let idempotency = lab.idempotency().build()?;
@@ -121,7 +121,7 @@ async fn taking_an_unknown_outcome_for_done_is_caught() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_loop_that_drops_one_kind_of_error_is_caught() {
     async fn save(lab: Sandbox, code: &str) -> Result<(), HandlerError> {
         let put = lab.client().put_item().table_name("orders");
@@ -145,7 +145,7 @@ async fn a_loop_that_drops_one_kind_of_error_is_caught() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn taking_any_reason_of_a_later_action_for_its_condition_is_caught() {
     use aws_sdk_dynamodb::Error::TransactionCanceledException as Canceled;
     let end = tried(|lab, _| async move {
@@ -166,7 +166,7 @@ async fn taking_any_reason_of_a_later_action_for_its_condition_is_caught() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_run_that_an_outage_has_left_in_progress_is_met() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         let builder = lab
@@ -197,7 +197,7 @@ async fn a_run_that_an_outage_has_left_in_progress_is_met() -> Result<(), TestEr
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_mark_in_memory_that_outlasts_one_kind_of_error_is_caught() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         let (client, mark) = (lab.client(), Arc::new(AtomicBool::new(false)));

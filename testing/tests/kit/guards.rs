@@ -10,6 +10,7 @@ use crate::boxed::RunBoxed as _;
 use crate::shop::first;
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_stream_is_drained_although_a_tied_record_is_skipped() -> Result<(), TestError> {
     let lab = Sandbox::builder().table("items", ["id"]).start().await?;
     let mut stream = Stream::kinesis("orders", lab.clock());
@@ -64,6 +65,7 @@ async fn a_correction_in_a_stream_is_saved_whatever_fails() -> Result<(), TestEr
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn an_update_or_else_a_put_counts_each_message() -> Result<(), TestError> {
     let lab = Sandbox::builder().table("items", ["id"]).start().await?;
     let count = async |_: Message<u32>| {

@@ -18,7 +18,7 @@ fn holding_for_an_hour(lab: &Sandbox) -> Result<Idempotency, TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn the_retries_of_a_queue_outlast_a_long_lease() -> Result<(), TestError> {
     let wire = |lab: Sandbox| Ok(holding_for_an_hour(&lab)?.sqs(fulfill));
     first(usize::MAX, &shop().await?)
@@ -29,7 +29,7 @@ async fn the_retries_of_a_queue_outlast_a_long_lease() -> Result<(), TestError> 
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_message_meets_each_long_lease_only_once() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         let provider = lab.fake::<Calls>();
@@ -56,7 +56,7 @@ async fn a_message_meets_each_long_lease_only_once() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn the_retries_of_a_stream_outlast_a_long_lease() -> Result<(), TestError> {
     let lab = shop().await?;
     let mut stream = Stream::kinesis("orders", lab.clock());

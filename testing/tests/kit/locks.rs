@@ -69,7 +69,7 @@ async fn a_second_sending_comes_first_after_a_long_lease_too() -> Result<(), Tes
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn two_requests_that_both_back_off_are_not_sent_again() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         let idempotency = lab.idempotency().claim(Claim::First).build()?;
@@ -109,7 +109,7 @@ impl Drop for Held {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_client_that_stops_waiting_hears_only_its_retry() -> Result<(), TestError> {
     for (is_shared, place) in [(true, "another process"), (false, "the same process")] {
         let wire = |lab: Sandbox| {

@@ -194,7 +194,7 @@ async fn only_the_variable_of_the_kit_names_another_dynamodb() -> Result<(), Tes
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_poison_record_in_another_shard_hides_no_new_key_of_a_second_sending()
 -> Result<(), TestError> {
     let lab = Sandbox::builder().table("accounts", ["id"]).start().await?;

@@ -82,7 +82,7 @@ async fn the_eleventh_message_meets_faults() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_fifo_group_and_events_in_order_are_never_reversed() -> Result<(), TestError> {
     async fn overwrite<S>(message: Message<Order, S>) -> Result<Transaction, HandlerError> {
         Ok(Transaction::new().put(
@@ -247,7 +247,7 @@ async fn a_run_or_a_statement_that_only_a_recovery_needs_meets_each_fault() -> R
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_fifo_message_returns_under_the_ids_of_a_redrive() -> Result<(), TestError> {
     let keys: [fn(&Delivery) -> Option<&str>; 2] = [Delivery::message_id, |one| {
         one.system_attribute("MessageDeduplicationId")
@@ -342,7 +342,7 @@ async fn two_fifo_queues_keep_no_order_within_a_group() -> Result<(), TestError>
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_lost_update_between_events_shows_unless_they_come_in_order() -> Result<(), TestError> {
     async fn ship(
         lab: Sandbox,

@@ -59,7 +59,7 @@ async fn test(handle: fn(Sandbox, Arc<AtomicU32>) -> Handled) -> Result<Cases, T
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_mark_that_only_an_error_removes_outlasts_the_deadline() {
     let end = test(|lab, seen| {
         Box::pin(async move {
@@ -74,7 +74,7 @@ async fn a_mark_that_only_an_error_removes_outlasts_the_deadline() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_refunded_key_is_unknown_to_another_environment() {
     let end = test(|lab, round| {
         Box::pin(async move {
@@ -90,7 +90,7 @@ async fn a_refunded_key_is_unknown_to_another_environment() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_write_that_is_absent_after_its_error_may_still_land() {
     let end = test(|lab, _| {
         Box::pin(async move {
@@ -108,7 +108,7 @@ async fn a_write_that_is_absent_after_its_error_may_still_land() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_second_attempt_does_not_tell_whether_the_first_was_applied() {
     let end = test(|lab, _| {
         Box::pin(async move {
@@ -145,7 +145,7 @@ async fn a_hanging_request_fails_only_its_message_and_never_lands() -> Result<()
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn throttling_does_not_tell_that_nothing_was_written() {
     let end = test(|lab, _| {
         Box::pin(async move {
@@ -163,7 +163,7 @@ async fn throttling_does_not_tell_that_nothing_was_written() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn lost_requests_outlast_a_loop_that_replaces_the_retries_of_the_sdk() {
     let end = test(|lab, _| {
         Box::pin(async move {
@@ -183,7 +183,7 @@ async fn lost_requests_outlast_a_loop_that_replaces_the_retries_of_the_sdk() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn an_outage_hits_a_fallback_by_another_operation() {
     let end = test(|lab, _| {
         Box::pin(async move {
@@ -202,7 +202,7 @@ async fn an_outage_hits_a_fallback_by_another_operation() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn an_entry_of_any_table_stays_unprocessed() {
     let end = test(|lab, _| {
         Box::pin(async move {
@@ -234,7 +234,7 @@ async fn an_entry_of_any_table_stays_unprocessed() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn the_commit_of_a_run_may_land_after_its_retry_has_failed() {
     let end = test(|lab, _| {
         Box::pin(async move {
@@ -262,7 +262,7 @@ async fn the_commit_of_a_run_may_land_after_its_retry_has_failed() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn the_capacity_for_a_later_action_stays_exceeded() {
     let end = test(|lab, _| {
         Box::pin(async move {
@@ -289,7 +289,7 @@ async fn the_capacity_for_a_later_action_stays_exceeded() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn an_outage_hits_the_read_that_checks_a_write() {
     let end = test(|lab, _| {
         Box::pin(async move {
@@ -305,7 +305,7 @@ async fn an_outage_hits_the_read_that_checks_a_write() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn the_outage_of_a_run_hits_its_fallback() {
     let end = test(|lab, _| {
         Box::pin(async move {

@@ -17,7 +17,7 @@ async fn is_paid(lab: Sandbox) -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_refund_after_a_commit_with_an_unknown_outcome_is_caught() -> Result<(), TestError> {
     async fn pay(lab: Sandbox, event: LambdaEvent<u32>) -> Result<(), TestError> {
         let (idempotency, paid) = (lab.idempotency().build()?, lab.fake::<AtomicBool>());
@@ -44,7 +44,7 @@ async fn a_refund_after_a_commit_with_an_unknown_outcome_is_caught() -> Result<(
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_refund_after_an_own_write_with_an_unknown_outcome_is_caught() -> Result<(), TestError> {
     async fn pay(lab: Sandbox) -> Result<(), HandlerError> {
         if lab.client().scan().table_name("orders").send().await?.count == 0 {
@@ -116,7 +116,7 @@ async fn a_reservation_under_the_id_of_an_event_is_caught() -> Result<(), TestEr
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn an_ignored_error_without_an_answer_is_caught() -> Result<(), TestError> {
     async fn save(lab: Sandbox) -> Result<(), HandlerError> {
         let put = lab.client().put_item().table_name("orders");

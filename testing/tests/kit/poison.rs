@@ -12,7 +12,7 @@ use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, first, fulfill, gaps_of, left, order, shop};
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn each_healthy_message_gets_a_receive_for_each_fault() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         let idempotency = lab.idempotency().strict_steps().build()?;

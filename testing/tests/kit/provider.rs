@@ -107,6 +107,7 @@ async fn a_provider_keeps_the_first_answer_for_each_name_and_key() -> Result<(),
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_correct_handler_with_steps_passes_without_a_gap() -> Result<(), TestError> {
     let cases = under_every_fault(Style::Correct).await?;
     assert_eq!(cases.gaps(), [""; 0]);
@@ -169,6 +170,7 @@ To see the crate's requests and records as well, set FAULT_HISTORY=1."#;
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_message_that_the_producer_has_sent_again_is_marked() {
     let report = report(Style::KeyOfTheMessageId).await;
     let marked = "delivery 2:\n    (the producer has sent a message again";

@@ -78,7 +78,7 @@ async fn shards_lose_an_update_after_slow_replies() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn the_retry_of_another_event_during_a_stall_is_no_takeover() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         let idempotency = lab.idempotency().build()?;

@@ -12,7 +12,7 @@ use crate::boxed::RunBoxed as _;
 use crate::shop::{Order, fails_with, first, fulfill, one_is_shipped, order, shop, wire};
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_handler_that_trusts_the_order_of_a_batch_read_fails() -> Result<(), TestError> {
     async fn ship(lab: Sandbox, mut message: Message<Order>) -> Result<Transaction, HandlerError> {
         let key = |sku: &str| [("sku".to_owned(), AttributeValue::S(sku.into()))].into();
@@ -37,7 +37,7 @@ async fn a_handler_that_trusts_the_order_of_a_batch_read_fails() -> Result<(), T
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn buffered_reads_that_no_one_polls_hold_up_no_other_request() -> Result<(), TestError> {
     async fn ship(lab: Sandbox, message: Message<Order>) -> Result<Transaction, HandlerError> {
         let read = || lab.client().scan().table_name("orders").send().boxed();
@@ -59,7 +59,7 @@ async fn buffered_reads_that_no_one_polls_hold_up_no_other_request() -> Result<(
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_cached_read_keeps_no_fault_from_the_requests_behind_it() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         let settings = Arc::new(OnceCell::new());

@@ -263,7 +263,7 @@ async fn a_late_duplicate_comes_in_another_batch() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_stream_retries_at_once_after_an_error() -> Result<(), TestError> {
     async fn save(lab: Sandbox, deadline: SystemTime) -> Result<Transaction, HandlerError> {
         let lock = lab.fake::<Mutex<Option<SystemTime>>>();
@@ -439,7 +439,7 @@ async fn a_lease_that_can_outlast_the_retries_of_an_event_is_named() -> Result<(
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_retry_comes_at_once_after_a_crash_without_a_claim() -> Result<(), TestError> {
     // It takes the lock of another request for the work of someone else, and unlocks after an error.
     let wire = |lab: Sandbox| {
@@ -585,7 +585,7 @@ async fn a_message_that_runs_only_at_its_second_receive_is_named() -> Result<(),
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_read_that_only_a_duplicate_makes_meets_each_fault() -> Result<(), TestError> {
     async fn pay(lab: Sandbox, event: LambdaEvent<Value>) -> Result<(), Error> {
         let (idempotency, deadline) = (lab.idempotency().build()?, event.context.deadline());

@@ -44,7 +44,7 @@ async fn a_message_to_another_queue_is_no_dead_letter() -> Result<(), TestError>
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_handler_that_ignores_failed_entries_is_caught() -> Result<(), TestError> {
     let wire = |lab: Sandbox| wire(&lab.clone(), move |_: Message<Order>| send_two(lab.clone()));
     let both_are_sent = async |lab: Sandbox| {
@@ -124,7 +124,7 @@ async fn a_permanent_failure_is_named_as_a_cause_of_dead_letters() -> Result<(),
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_mark_that_overtakes_its_message_is_caught() -> Result<(), TestError> {
     async fn send_and_mark(lab: Sandbox) -> Result<(), HandlerError> {
         if !lab.items::<Value>("orders").await.unwrap().is_empty() {

@@ -46,7 +46,7 @@ async fn under_every_fault(effects: fn(&Calls) -> usize, most: usize) -> Result<
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_provider_that_merges_calls_charges_once() -> Result<(), TestError> {
     let cases = under_every_fault(|calls| calls.keys("charge"), 1).await?;
     assert_eq!((cases.left_out, cases.gaps()), (0, vec![]));
@@ -54,7 +54,7 @@ async fn a_provider_that_merges_calls_charges_once() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn one_fault_repeats_a_call_once_at_most() -> Result<(), TestError> {
     under_every_fault(|calls| calls.count("charge"), 2).await?;
     Ok(())
@@ -127,7 +127,7 @@ async fn the_time_at_which_a_step_begins_adds_no_cases() -> Result<(), TestError
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn a_step_inside_a_run_passes_without_a_gap() -> Result<(), TestError> {
     let wire = |lab: Sandbox| {
         let idempotency = lab.idempotency().strict_steps().build()?;

@@ -56,7 +56,7 @@ async fn a_case_that_fails_only_once_is_not_forgiven() -> Result<(), TestError> 
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn cases_that_share_state_run_one_at_a_time() -> Result<(), TestError> {
     static HAS_RUN: AtomicBool = AtomicBool::new(false);
     for wire_resets in [false, true] {
@@ -107,6 +107,7 @@ async fn a_dead_letter_is_not_delivered_again() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_second_sending_has_a_new_envelope() -> Result<(), TestError> {
     let lab = shop().await?;
     let wire = |lab: Sandbox| {
@@ -307,7 +308,7 @@ async fn a_key_from_a_broker_is_named() -> Result<(), TestError> {
 
 #[cfg(unix)]
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn a_low_limit_of_open_files_fails_no_test() -> Result<(), TestError> {
     let test = "orders::a_fifo_group_and_events_in_order_are_never_reversed";
     let ended = std::process::Command::new("sh")

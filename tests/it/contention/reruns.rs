@@ -40,6 +40,7 @@ async fn each_message_of_a_batch_loses_at_most_once() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn no_message_of_five_invocations_at_once_comes_back() {
     let lab = lab_with(ManualClock::standing()).await;
     let teams = Teams::of(&lab);

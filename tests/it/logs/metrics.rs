@@ -239,7 +239,7 @@ async fn commits_that_share_a_transaction_are_counted() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn more_messages_than_a_line_has_values_for_take_several_lines() {
     let lab = Lab::new().await;
     let log = Log::default();

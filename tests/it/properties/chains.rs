@@ -169,6 +169,7 @@ async fn run(lab: &Sandbox, mode: Mode, chains: &[Vec<Change>], messages: usize)
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn an_alternative_is_committed_only_while_the_failed_conditions_on_its_item_are_false() {
     install_logs();
     let cases = (

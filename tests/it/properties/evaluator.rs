@@ -214,6 +214,7 @@ async fn disagreements(lab: &Lab, conditions: &[String]) -> (Vec<String>, usize)
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn the_crate_and_dynamodb_agree_on_each_condition() {
     const CASES: u32 = 120;
     let true_conditions = Cell::new(0);

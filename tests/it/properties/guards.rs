@@ -159,6 +159,7 @@ impl Case {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn no_newer_message_is_stale_and_no_older_one_wins_in_put_if_newer() {
     let (count, stale, saved) = (&Cell::new(0), &Cell::new(0), &Cell::new(0));
     check(400, &cases(), Lab::new(), async |lab, case| {

@@ -74,7 +74,7 @@ fn put(item: Item) -> Put {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 fn an_item_that_is_refused_for_its_size_is_too_large_for_dynamodb() {
     let around_the_limit = MOST_OF_AN_ITEM - 60_000..MOST_OF_AN_ITEM + 20_000;
     let items = (element(), around_the_limit, any::<bool>());
@@ -130,7 +130,7 @@ fn a_transaction_that_is_refused_for_its_size_is_too_large_for_dynamodb() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn an_item_with_150_000_zeros_is_committed() {
     let lab = Lab::new().await;
     let item = json!({ "id": "x", "zeros": vec![0; 150_000] });

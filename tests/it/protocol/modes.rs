@@ -8,7 +8,7 @@ use crate::support::{CLAIM, Mode};
 fn assert_pass(mode: Mode, suites: &[&str]) {
     let run = Command::new(std::env::current_exe().unwrap())
         .args(suites)
-        .args(["--skip", "protocol::modes::"])
+        .args(["--include-ignored", "--skip", "protocol::modes::"])
         .env(CLAIM, mode.name())
         .output()
         .unwrap();
@@ -28,6 +28,7 @@ fn assert_pass(mode: Mode, suites: &[&str]) {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn records_decide_after_the_handler_if_the_commit_takes_the_key() {
     let suites = [
         "protocol::done_before::",
@@ -41,6 +42,7 @@ fn records_decide_after_the_handler_if_the_commit_takes_the_key() {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn grouped_commits_keep_order_and_contain_panics() {
     assert_pass(
         Mode::Grouped,
@@ -53,6 +55,7 @@ fn grouped_commits_keep_order_and_contain_panics() {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn grouped_claims_keep_order_and_report_each_failure() {
     assert_pass(
         Mode::ClaimFirstGrouped,

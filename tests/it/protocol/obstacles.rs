@@ -364,6 +364,7 @@ async fn cell(lab: &Sandbox, source: Source, row: &Row, consumer: &str) -> Strin
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_source_follows_the_table_of_the_design() {
     install_logs();
     let names = COLUMNS.map(|(name, _)| name).join(" | ");

@@ -370,7 +370,7 @@ async fn a_native_result_is_read_although_its_content_comes_before_its_tag() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn results_of_steps_stay_unless_a_native_result_needs_their_room() {
     let lab = Lab::new().await;
     let store = lab.store().result_format(ResultFormat::Native);

@@ -301,7 +301,7 @@ fn one_idempotency_that_must_not_end_the_process_keeps_the_others_from_it() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 fn a_function_whose_threads_stay_blocked_ends_its_process() {
     for test in [
         "blocked_threads_are_named",
@@ -315,7 +315,7 @@ fn a_function_whose_threads_stay_blocked_ends_its_process() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 fn a_function_that_has_turned_the_exit_off_keeps_its_process() {
     if std::env::var_os(ON_LAMBDA).is_none() {
         let run = as_if_on_lambda("a_function_that_has_turned_the_exit_off");

@@ -113,7 +113,7 @@ async fn a_record_without_keys_holds_up_all_later_ones() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn both_orders_hold_under_every_fault_and_the_default_does_not() -> Result<(), TestError> {
     let orders: [(Order, bool); 3] = [
         (|service| service.order_by("job"), true),

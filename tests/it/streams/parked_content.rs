@@ -73,6 +73,7 @@ fn binary(bytes: usize) -> Vec<u8> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_large_payload_is_parked_in_further_items_of_one_transaction() {
     const KIB: usize = 1024;
     let of_bytes = |bytes| (binary(bytes), AttributeValue::B(Blob::new(binary(bytes))));

@@ -12,7 +12,7 @@ pub fn is_child_with(variables: &[(&str, &str)]) -> bool {
     }
     let run = Command::new(std::env::current_exe().unwrap())
         .args([std::thread::current().name().unwrap(), "--exact"])
-        .arg("--nocapture")
+        .args(["--include-ignored", "--nocapture"])
         .env_remove("AWS_LAMBDA_FUNCTION_NAME")
         .env(MARK, format!("{variables:?}"))
         .envs(variables.iter().copied())

@@ -234,6 +234,7 @@ async fn a_finished_group_is_deleted_before_the_next_round() {
 
 /// `SEEDS=n` sets the number of seeds.
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn three_stops_at_any_moments_cancel_no_job_and_make_no_dead_letter() {
     let seeds = std::env::var("SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {

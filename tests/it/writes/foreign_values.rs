@@ -176,7 +176,7 @@ async fn times_rise_as_numbers_and_as_text_only_in_one_zone() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_time_in_utc_replaces_exactly_the_older_ones_whatever_their_digits() {
     let lab = Lab::new().await;
     let idempotency = lab.idempotency();

@@ -165,6 +165,7 @@ async fn a_large_map_is_stored_as_a_native_result() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn long_numbers_count_toward_the_4_megabytes_of_a_group() {
     const MESSAGES: usize = 11;
     // DynamoDB counts 20 bytes for each of these numbers, which makes 12,000 for each message.

@@ -109,7 +109,7 @@ fn function(sandbox: Sandbox) -> Result<SqsService<Join>, TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn two_users_join_one_team_under_every_fault() -> Result<(), TestError> {
     let both_have_joined = async |sandbox: Sandbox| {
         let mut team: Team = sandbox.items("teams").await?.remove(0);
@@ -125,7 +125,7 @@ async fn two_users_join_one_team_under_every_fault() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_join_keeps_what_an_admin_changes_meanwhile() -> Result<(), TestError> {
     let edit = async |sandbox: Sandbox| {
         let mut team: Team = sandbox.items("teams").await?.remove(0);

@@ -85,7 +85,7 @@ async fn after_five_minutes_the_receiver_needs_a_key_from_the_body() -> Result<(
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn the_order_holds_under_every_fault() -> Result<(), TestError> {
     let function = |sandbox| Club::of(sandbox).service(&boxed(in_a_step), 1);
     let in_order = async |sandbox: Sandbox| {

@@ -103,7 +103,7 @@ async fn only_the_condition_stops_a_late_running() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn the_job_ends_as_done_under_every_fault() -> Result<(), TestError> {
     let function = |sandbox| Club::of(sandbox).service(&boxed(converted), 1);
     let is_done = async |sandbox: Sandbox| {

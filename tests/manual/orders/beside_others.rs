@@ -34,7 +34,7 @@ async fn beside_a_cancel_of(status: &'static str) -> Result<Cases, TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_customer_may_cancel_a_confirmed_order_but_not_a_reserved_one() -> Result<(), TestError> {
     beside_a_cancel_of("confirmed").await?;
 
@@ -48,7 +48,7 @@ async fn a_customer_may_cancel_a_confirmed_order_but_not_a_reserved_one() -> Res
 /// The template's README warns of this: a copy of the order is given up while the original is still
 /// being retried, and the search does not show its charge yet.
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn giving_up_beside_a_running_function_cancels_a_paid_order() -> Result<(), TestError> {
     let give_up_a_copy = async |sandbox: Sandbox| {
         let copy = order("o-1", 2, "good");

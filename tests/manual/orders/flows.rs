@@ -290,7 +290,7 @@ async fn each_order_is_charged_once_with_the_amount_of_its_flow() -> Result<(), 
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_order_is_charged_once_in_more_hand_overs() -> Result<(), TestError> {
     assert_hand_overs_are_right(1..6).await
 }

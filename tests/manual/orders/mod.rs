@@ -335,7 +335,7 @@ fn the_copy_is_the_code_of_the_template() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn stock_and_money_agree_under_every_fault() -> Result<(), TestError> {
     for (order, status, left, charges) in [
         (order("o-1", 2, "good"), "confirmed", 3, 1),
@@ -350,7 +350,7 @@ async fn stock_and_money_agree_under_every_fault() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn of_two_buyers_only_one_gets_the_last_packets() -> Result<(), TestError> {
     let both = [order("o-1", 5, "good"), order("o-2", 5, "good")];
     let one_is_charged = async |sandbox: Sandbox| {

@@ -93,7 +93,7 @@ async fn a_slow_answer_does_not_overwrite_a_newer_one() -> Result<(), TestError>
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn the_copy_ends_with_an_address_that_changes_meanwhile() -> Result<(), TestError> {
     fn function(sandbox: Sandbox) -> Result<SqsService<String>, TestError> {
         let idempotency = sandbox.idempotency().consumer("copy").build()?;

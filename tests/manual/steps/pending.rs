@@ -63,7 +63,7 @@ async fn beside_the_webhook(sets_status: bool, end: &'static str) -> Result<Case
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_pending_debit_ends_as_its_webhook_says_unless_the_commit_sets_the_status()
 -> Result<(), TestError> {
     for end in ["paid", "failed"] {

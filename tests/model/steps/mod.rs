@@ -206,19 +206,19 @@ fn two_payloads(attempts: u8) -> Steps {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn two_attempts_with_two_steps() {
     holds("steps, 2 attempts, 2 steps", Steps::of(2, 2));
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn attempts_without_steps_meet_the_key() {
     holds("steps, 2 attempts, some without steps", mixed(2));
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn retention_ends() {
     let mut steps = two_payloads(2);
     steps.expires = true;
@@ -226,7 +226,7 @@ fn retention_ends() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn a_finished_step_is_never_called_again() {
     use properties::NEVER_AGAIN;
     breaks(NEVER_AGAIN, Steps::of(2, 1), Mutation::ReleaseDeletes);
@@ -246,7 +246,7 @@ fn a_finished_step_is_never_called_again() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn another_payload_in_between_drops_no_finished_step() {
     let steps = only_stalling(two_payloads(3));
     breaks(
@@ -295,7 +295,7 @@ fn nothing_is_committed_after_an_open_step() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn results_belong_to_their_payload_without_fingerprints() {
     use properties::{ONLY_RESULTS_REFUSE, SAME_LIFE};
     let mut steps = two_payloads(2);

@@ -110,7 +110,7 @@ fn strict_attempts_call_one_provider_and_book_its_result() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn strict_steps_hold_if_a_request_is_sent_again() {
     holds("strict steps, 2 attempts, a request twice", providers(2, 1));
 }
@@ -134,7 +134,7 @@ fn each_rule_of_strict_steps_is_needed() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn a_late_name_of_an_overtaken_attempt_would_let_two_providers_be_called() {
     breaks(ONE_PROVIDER, providers(3, 0), Mutation::NameNeedsNoToken);
 }

@@ -35,7 +35,7 @@ fn assert_smooth(setup: Setup, most_requests: f64) {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 fn messages_that_wait_for_a_busy_item_leave_their_slots_to_the_others() {
     let setup = Setup {
         invocations: 10,
@@ -98,6 +98,7 @@ fn scaled(way: Way, invocations: usize) -> Setup {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn each_way_to_write_an_item_with_1_and_5_invocations() {
     assert_smooth(scaled(Way::Snapshot, 1), 4.7);
     assert_smooth(scaled(Way::Add, 1), 2.0);
@@ -178,6 +179,7 @@ fn assert_reservations_go_through(invocations: usize) {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn no_reservation_of_1_or_10_invocations_comes_back_or_is_reported_as_a_failure() {
     assert_reservations_go_through(1);
     assert_reservations_go_through(10);
@@ -207,17 +209,19 @@ fn assert_orders_go_through(invocations: usize) {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn no_order_of_three_lines_comes_back_with_10_invocations() {
     assert_orders_go_through(10);
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 fn no_order_of_three_lines_comes_back_with_50_invocations() {
     assert_orders_go_through(50);
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn the_loop_of_the_manual_is_enough_for_50_callers_of_run() {
     let setup = Setup {
         invocations: 50,

@@ -106,7 +106,7 @@ fn a_charge_is_not_booked_if_its_message_has_no_note_of_the_run() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn a_seed_has_the_same_history_twice() {
     seeds::assert_repeatable(|seed, tells| run(seed, IN_RUN, None, tells), 100);
 }

@@ -31,6 +31,7 @@ fn every_committed_message_arrives_under_one_id_and_no_other() {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn a_seed_has_the_same_history_twice() {
     seeds::assert_repeatable(run, 5);
 }

@@ -69,6 +69,7 @@ async fn compare(sequences: u64) -> BTreeMap<&'static str, u32> {
 
 /// Random requests seldom get as far as results that wait for another claim.
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn both_stores_continue_results_under_the_same_fingerprints() {
     let own_tables = OwnTables::default();
     let mut pair = Pair::new(&own_tables).await;
@@ -127,6 +128,7 @@ async fn both_stores_continue_results_under_the_same_fingerprints() {
 
 /// The record names its owners in its token, in its origin, or in both (I10).
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn both_stores_continue_results_for_the_same_owners() {
     let own_tables = OwnTables::default();
     let mut pair = Pair::new(&own_tables).await;
@@ -164,12 +166,13 @@ async fn both_stores_continue_results_for_the_same_owners() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn the_store_in_memory_answers_like_dynamodb() {
     compare(3).await;
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn every_kind_of_answer_in_memory_is_that_of_dynamodb() {
     let answers = compare(30).await;
     // Each answer that the simulation relies on has occurred, or nothing was compared.

@@ -69,7 +69,7 @@ fn every_message_takes_effect_once_whatever_happens() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 fn a_seed_has_the_same_history_twice() {
     hush_simulated_panics();
     seeds::assert_repeatable(run, 20);

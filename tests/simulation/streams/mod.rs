@@ -57,6 +57,7 @@ fn a_function_without_order_by_or_in_order_breaks_the_order_that_it_needs() {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn a_seed_has_the_same_history_twice() {
     seeds::assert_repeatable(UNBROKEN, 10);
 }

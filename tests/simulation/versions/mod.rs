@@ -60,6 +60,7 @@ fn a_function_that_takes_every_failure_for_known_is_refuted() {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn a_seed_has_the_same_history_twice() {
     seeds::assert_repeatable(UNBROKEN, 10);
 }

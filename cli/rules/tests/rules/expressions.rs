@@ -82,6 +82,7 @@ fn expect_names(report: &Report) {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn one_pasted_statement_fits_each_expression_at_each_place() {
     for (form, place) in PLACES {
         for expression in EXPRESSIONS {

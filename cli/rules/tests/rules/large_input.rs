@@ -93,6 +93,7 @@ fn loops_and_globals_that_repeat_too_much_are_rejected_in_json_too() {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn deep_nesting_is_rejected_in_each_notation() {
     let nested = |open: &str, close: &str, levels| {
         let (open, close) = (open.repeat(levels), close.repeat(levels));

@@ -225,6 +225,7 @@ const STREAM_MISTAKES: &[(&str, &str, &str)] = &[
 ];
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn each_mistake_that_is_planted_alone_is_found_alone() {
     let sample = file("template.yaml");
     let mut plants = Vec::new();

@@ -83,6 +83,7 @@ fn expected(short: &str) -> String {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn every_event_has_its_outcomes_and_the_ledger_is_exact() {
     let lines = &*LINES;
 
@@ -240,6 +241,7 @@ fn json_lines_carry_the_errors_text_and_its_reason() {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn without_names_each_event_has_one_line_in_columns() {
     let printed = text(&PLAIN);
     let after = |line: &&str| !line.starts_with("EVENT ");
@@ -273,7 +275,7 @@ fn without_names_each_event_has_one_line_in_columns() {
 }
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 fn verbose_adds_the_messages_of_all_events() {
     let printed = table(demo(["--verbose"]));
     for part in ["a62f45fa…  p-1001", "simulated error", "account 1042"] {

@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use crate::runs::{Lines, demo, event};
 
 #[test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 fn in_a_kept_database_the_second_run_finds_everything_done() {
     let directory = TempDir::new().expect("a directory");
     let file = directory.path().join("kept.db");

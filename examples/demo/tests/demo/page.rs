@@ -154,6 +154,7 @@ fn wrong(column: &Column) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_new_recording_gives_the_committed_page_and_spares_your_tables() {
     let directory = TempDir::new().unwrap();
     let file = directory.path().join("page.html");

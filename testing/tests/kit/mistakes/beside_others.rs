@@ -217,7 +217,7 @@ impl Function {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_retry_refunds_the_charge_that_a_webhook_has_booked() -> Tested {
     async fn handle(function: Function) -> Handled {
         function.call("charge", 40).await?;
@@ -242,7 +242,7 @@ async fn a_retry_refunds_the_charge_that_a_webhook_has_booked() -> Tested {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_put_writes_pending_over_the_webhook_s_paid() -> Tested {
     async fn handle(function: Function) -> Handled {
         function.call("charge", 40).await?;
@@ -282,7 +282,7 @@ fn assert_phase(item: &Value, of_the_other: &str, own: &str) {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_canceled_order_is_confirmed_without_a_condition() -> Tested {
     async fn handle(function: Function) -> Handled {
         Ok(if function.is_right {
@@ -343,7 +343,7 @@ const RESTOCK: Story = Story {
 };
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_read_and_a_put_lose_a_restock_behind_each_source() -> Tested {
     for via in [Via::Queue, Via::Stream, Via::Event, Via::Http] {
         RESTOCK.assert_found(via, BEFORE_THE_COMMIT).await?;
@@ -352,7 +352,7 @@ async fn a_read_and_a_put_lose_a_restock_behind_each_source() -> Tested {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_read_and_a_put_in_a_run_lose_a_restock() -> Tested {
     async fn handle(function: Function) -> Handled {
         function.run(take_one(&function)).await?;
@@ -366,7 +366,7 @@ async fn a_read_and_a_put_in_a_run_lose_a_restock() -> Tested {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_price_that_is_read_outside_a_step_differs_from_its_charge() -> Tested {
     async fn handle(function: Function) -> Handled {
         let read_price = async |_| {
@@ -402,7 +402,7 @@ async fn a_price_that_is_read_outside_a_step_differs_from_its_charge() -> Tested
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_flag_that_is_only_read_does_not_freeze_an_account() -> Tested {
     async fn handle(function: Function) -> Handled {
         if read(&function.lab).await?["is_frozen"] == true {
@@ -434,7 +434,7 @@ async fn a_flag_that_is_only_read_does_not_freeze_an_account() -> Tested {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn an_update_creates_a_deleted_product_again() -> Tested {
     async fn handle(function: Function) -> Handled {
         let count = update().increment("sold", 1);
@@ -463,7 +463,7 @@ async fn an_update_creates_a_deleted_product_again() -> Tested {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn paid_overwrites_the_answer_of_the_warehouse() -> Tested {
     async fn handle(function: Function) -> Handled {
         let accept = Transaction::new().write(set_phase("accepted"));

@@ -253,7 +253,7 @@ async fn finds_all(
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_mistake_behind_a_queue_is_found() -> Result<(), TestError> {
     let more = [
         (MessageIdAsKey, COPY),
@@ -272,7 +272,7 @@ async fn each_mistake_behind_a_queue_is_found() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_mistake_behind_a_fifo_queue_is_found() -> Result<(), TestError> {
     let more = [
         (LastWriteWins, REVERSED),
@@ -283,7 +283,7 @@ async fn each_mistake_behind_a_fifo_queue_is_found() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_mistake_behind_a_stream_is_found() -> Result<(), TestError> {
     finds_all(
         Planted::stream,
@@ -296,7 +296,7 @@ async fn each_mistake_behind_a_stream_is_found() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_mistake_in_a_handler_of_events_is_found() -> Result<(), TestError> {
     finds_all(
         Planted::events,
@@ -306,7 +306,7 @@ async fn each_mistake_in_a_handler_of_events_is_found() -> Result<(), TestError>
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_mistake_in_an_http_handler_is_found() -> Result<(), TestError> {
     finds_all(
         Planted::http,
@@ -316,7 +316,7 @@ async fn each_mistake_in_an_http_handler_is_found() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_mistake_around_run_is_found() -> Result<(), TestError> {
     let more = [
         (ReadThenPutOneByOne, APART),

@@ -154,6 +154,7 @@ async fn check(change: Change, directory: &Path) -> Result<(), TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_changed_string_or_a_lost_field_of_a_result_fails() -> Result<(), TestError> {
     let Some(directory) = directory_while_adding() else {
         return Ok(());
@@ -171,7 +172,7 @@ async fn a_changed_string_or_a_lost_field_of_a_result_fails() -> Result<(), Test
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn what_the_manual_lists_as_missed_passes() -> Result<(), TestError> {
     if let Some(directory) = directory_while_adding() {
         return check(Change::None, &directory).await;
@@ -195,7 +196,7 @@ async fn what_the_manual_lists_as_missed_passes() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn unchanged_code_passes_fifty_replays() -> Result<(), TestError> {
     if let Some(directory) = directory_while_adding() {
         return check(Change::None, &directory).await;

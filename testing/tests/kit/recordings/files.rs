@@ -43,6 +43,7 @@ async fn the_committed_recording_of_each_source_still_finds_a_break() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn the_same_code_records_the_same_bytes_and_no_file_is_changed() -> Result<(), TestError> {
     let Some(directory) = directory_while_adding() else {
         return Ok(());
@@ -127,6 +128,7 @@ async fn a_missing_or_unreadable_recording_fails_and_says_how_to_record() -> Res
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_record_a_step_or_a_call_that_no_recording_has_fails() {
     for (change, name) in [
         (Change::NewRun, r#"the record "orders#%run#o-1/invoice""#),

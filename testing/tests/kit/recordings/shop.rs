@@ -215,6 +215,7 @@ pub(super) async fn check(change: Change, directory: &Path) -> Result<(), TestEr
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_safe_change_passes() -> Result<(), TestError> {
     let Some(directory) = directory_while_adding() else {
         return Ok(());
@@ -239,6 +240,7 @@ async fn each_safe_change_passes() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_unsafe_change_fails_and_is_named() -> Result<(), TestError> {
     let Some(directory) = directory_while_adding() else {
         return Ok(());
@@ -306,6 +308,7 @@ async fn each_unsafe_change_fails_and_is_named() -> Result<(), TestError> {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_recording_that_fails_is_named() -> Result<(), TestError> {
     let Some(directory) = directory_while_adding() else {
         return Ok(());

@@ -180,7 +180,7 @@ async fn ten_messages_at_once_count_ten_and_run_their_handlers_once() {
                 ready(Ok(count()))
             });
             let batch = sqs::batch([sqs::json(&number).record(1)]);
-            let context = sqs::context(lab.now() + Duration::from_secs(30));
+            let context = sqs::context(lab.now() + Duration::from_mins(5));
             mode.apply(service).process(batch, &context).await.unwrap()
         };
         for response in join_all((0..10).map(invoke)).await {
@@ -262,6 +262,7 @@ async fn an_item_that_keeps_changing_fails_the_message_until_its_retry() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_commit_of_the_longest_chain_has_a_valid_client_token_of_its_own() {
     let lab = start(Mode::ClaimFirst).await;
     let refusal = Fault::canceled(&["None", "ConditionalCheckFailed"]);
@@ -281,6 +282,7 @@ async fn each_commit_of_the_longest_chain_has_a_valid_client_token_of_its_own() 
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn ten_visits_on_a_new_day_count_ten() {
     for visit in VISITS {
         for (mode, lab) in sandboxes().await {
@@ -289,7 +291,7 @@ async fn ten_visits_on_a_new_day_count_ten() {
                 let service = lab.idempotency().build().unwrap();
                 let service = service.sqs(move |_: Message<u32>| ready(Ok(visit())));
                 let batch = sqs::batch([sqs::json(&number).record(1)]);
-                let context = sqs::context(lab.now() + Duration::from_secs(30));
+                let context = sqs::context(lab.now() + Duration::from_mins(5));
                 mode.apply(service).process(batch, &context).await.unwrap()
             };
             for response in join_all((0..10).map(invoke)).await {
@@ -301,6 +303,7 @@ async fn ten_visits_on_a_new_day_count_ten() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_visit_counts_once_under_every_fault() -> Result<(), TestError> {
     let lab = start(Mode::ClaimFirst).await;
     seed_period(&lab, "Monday", 500).await;

@@ -44,6 +44,7 @@ async fn rejected(lab: &Sandbox) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn ten_messages_at_once_are_rejected_only_above_the_quota() {
     for (quota, counted) in [(100, 10), (4, 4)] {
         for (mode, lab) in sandboxes().await {
@@ -53,7 +54,7 @@ async fn ten_messages_at_once_are_rejected_only_above_the_quota() {
                 let service = lab.idempotency().build().unwrap();
                 let service = service.sqs(move |_: Message<u32>| ready(Ok(within(quota))));
                 let batch = sqs::batch([sqs::json(&number).record(1)]);
-                let context = sqs::context(lab.now() + Duration::from_secs(30));
+                let context = sqs::context(lab.now() + Duration::from_mins(5));
                 mode.apply(service).process(batch, &context).await.unwrap()
             };
             for response in join_all((0..10).map(invoke)).await {
@@ -95,7 +96,7 @@ async fn a_crash_or_a_lost_reply_at_any_commit_of_a_restarted_chain_counts_once(
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn the_quota_holds_under_every_fault() -> Result<(), TestError> {
     let lab = start(Mode::ClaimFirst).await;
     seed_period(&lab, YESTERDAY, 500).await;

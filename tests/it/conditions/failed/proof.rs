@@ -54,6 +54,7 @@ async fn a_newer_message_whose_guard_is_false_fails_with_the_cause() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_message_is_stale_if_the_item_proves_it() {
     let withdraw = Update("SET version = :v, balance = balance - :amount");
     let both = Update("SET version = :v, seq = :s");

@@ -107,6 +107,7 @@ fn only_a_date_that_does_not_begin_with_its_year_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn an_older_message_never_wins_and_a_newer_one_is_never_stale() {
     let time = |text| json!(format!("2026-01-{text}"));
     // Each row has the older version, the newer one, and the end of each if it arrives second.

@@ -65,6 +65,7 @@ fn sorted(value: &Av) -> Av {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn an_unchanged_item_passes_its_condition_and_a_changed_one_does_not() {
     // Names with reserved words, dots and the marks of placeholders.
     let name = "status|size|a\\.b|#key|:r0|[a-zé _-]{1,4}";
@@ -186,6 +187,7 @@ fn lists(elements: impl Strategy<Value = Av>) -> impl Strategy<Value = Av> {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn a_type_that_can_hold_the_change_is_never_refused() {
     let tagged = texts().prop_map(|tags| Av::M([("tags".to_owned(), tags)].into()));
     for (stored, refused) in [
@@ -201,6 +203,7 @@ fn a_type_that_can_hold_the_change_is_never_refused() {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn a_type_that_holds_less_loses_nothing_or_is_refused() {
     let text = || prop_oneof!["[a-c]".prop_map(Av::S), NUMBER.prop_map(Av::N)];
     let of_texts = prop_oneof![lists(text()), texts()];

@@ -134,6 +134,7 @@ fn saves<T: Serialize + DeserializeOwned>() -> (u32, u32) {
 }
 
 #[test]
+#[ignore = "long: `.ci/run` runs it"]
 fn a_save_changes_only_named_attributes_that_the_handler_has_changed() {
     for (changed, refused) in [saves::<Ticket>(), saves::<Defaults>()] {
         assert!(changed > 10 && refused > 10, "{changed}, {refused}");

@@ -11,7 +11,7 @@ const BATCHES: usize = 16;
 const MESSAGES: usize = 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn messages_that_race_to_add_to_two_accounts_are_all_counted_once() {
     let lab = lab().await;
     // Two accounts, so that concurrent messages of a batch can share a transaction and meet those

@@ -8,7 +8,7 @@ use lambda_idempotency::{Done, ErrorKind};
 use super::{Attempt, RACERS, ROUNDS, assert_paid_once, lab, race, winners};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn sixteen_racing_attempts_on_one_key_have_one_winner_and_one_effect() {
     let lab = lab().await;
     for round in 0..ROUNDS {

@@ -16,7 +16,7 @@ const LOST_REPLIES: usize = 30;
 const FAILURES: u32 = 30;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn concurrent_deliveries_of_a_batch_apply_it_once_and_acknowledge_it() {
     let lab = lab().await;
     for _ in 0..LOST_REPLIES {

@@ -8,7 +8,7 @@ use lambda_idempotency::{Done, ErrorKind};
 use super::{Attempt, RACERS, ROUNDS, assert_paid_once, lab, race, winners};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn attempts_that_overtake_each_other_commit_at_most_once_and_undo_nothing() {
     let lab = lab().await;
     let mut ran_twice = 0;

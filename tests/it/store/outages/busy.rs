@@ -13,7 +13,7 @@ fn conflict() -> Fault {
 
 /// Longer than a message retries and settles: 21 s if its key is claimed first, else twice 20 s.
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn throttling_for_45_seconds_is_reported_and_the_next_delivery_completes_all() {
     for code in [
         "ThrottlingException",

@@ -36,7 +36,7 @@ const TRIES: usize = 25;
 const MOST_REQUESTS_OF_ONE: usize = TRIES + 15;
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_store_that_is_down_gets_few_requests_and_all_messages_are_reported() {
     for fault in faults() {
         let lab = lab().await;
@@ -73,7 +73,7 @@ fn breaks_after(lab: &Arc<Lab>, handlers: u32, fault: Fault) -> SqsService<Payme
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_store_that_goes_down_mid_batch_keeps_finished_work_and_the_rest_is_reported() {
     for fault in faults() {
         let lab = Arc::new(lab().await);
@@ -94,7 +94,7 @@ async fn a_store_that_goes_down_mid_batch_keeps_finished_work_and_the_rest_is_re
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_store_that_applies_without_answering_loses_and_repeats_nothing() {
     for fault in [
         Fault::LostReply,

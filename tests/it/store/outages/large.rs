@@ -174,7 +174,7 @@ async fn an_event_of_six_megabytes_of_large_messages_is_done() {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn an_event_of_six_megabytes_of_small_messages_is_done() {
     let lab = Lab::new().await;
     let rows = Rows::default();
@@ -190,7 +190,7 @@ fn ten_thousand() -> SqsBatch {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn ten_thousand_messages_complete_with_ten_running_at_once() {
     let lab = Lab::new().await;
     let rows = Rows::default();
@@ -212,7 +212,7 @@ async fn ten_thousand_messages_complete_with_ten_running_at_once() {
 const REPORT_TIME: Duration = Duration::from_micros(20);
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn ten_thousand_messages_that_never_start_are_reported_in_time_on_one_line() {
     let lab = super::lab().await;
     let logs = Logs::listen();
@@ -250,7 +250,7 @@ async fn ten_thousand_messages_that_never_start_are_reported_in_time_on_one_line
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn ten_thousand_messages_are_reported_after_few_requests_to_a_dead_store() {
     let lab = Lab::new().await;
     let bytes = Arc::default();

@@ -35,7 +35,7 @@ async fn deliver_slowly(concurrency: usize, fault: impl Fn(Duration) -> Fault, i
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn late_requests_end_in_time_and_exactly_the_unfinished_messages_are_reported() {
     for concurrency in [1, 10] {
         deliver_slowly(concurrency, Fault::SlowToArrive, true).await;
@@ -43,7 +43,7 @@ async fn late_requests_end_in_time_and_exactly_the_unfinished_messages_are_repor
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn late_answers_end_in_time_and_no_unfinished_message_is_acknowledged() {
     for concurrency in [1, 10] {
         deliver_slowly(concurrency, Fault::SlowToAnswer, false).await;

@@ -110,18 +110,19 @@ async fn shop_with(messages: u32) {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_cart_that_is_deleted_and_created_again_loses_and_doubles_no_article() {
     shop_with(50).await;
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn no_article_of_500_messages_is_lost_or_ordered_twice() {
     shop_with(500).await;
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_article_is_in_the_cart_or_in_the_order_under_every_fault() -> Result<(), TestError> {
     let tables = Sandbox::builder().table("carts", ["id"]);
     let sandbox = tables.table("orders", ["id"]).start_embedded().await?;

@@ -133,7 +133,7 @@ async fn the_comparison_passes_with_the_query() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_stored_and_a_new_customer_exist_once_under_every_fault() -> Result<(), TestError> {
     let sandbox = start().await?;
     seed(&sandbox).await?;

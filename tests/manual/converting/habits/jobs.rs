@@ -228,7 +228,7 @@ async fn the_comparison_passes_for_both_handlers_of_the_page() -> Result<(), Tes
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn only_the_pending_job_is_charged_under_every_fault() -> Result<(), TestError> {
     let charged_once = async |sandbox: Sandbox| {
         assert_job(&sandbox, "DONE", 1).await;
@@ -249,7 +249,7 @@ async fn only_the_pending_job_is_charged_under_every_fault() -> Result<(), TestE
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_job_that_is_canceled_before_it_begins_is_not_charged() -> Result<(), TestError> {
     let cancel = async |sandbox: Sandbox| {
         let if_pending = update(&sandbox, "j-1", "CANCELED")

@@ -101,7 +101,7 @@ async fn the_comparison_passes_for_snapshots() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn snapshots_create_each_item_under_every_fault() -> Result<(), TestError> {
     let new = |sandbox| Ok(function(&sandbox, by_id(), with_snapshots));
     let all_exist = async |sandbox: Sandbox| {

@@ -146,7 +146,7 @@ async fn the_comparison_does_not_see_an_id_that_a_retry_changes() -> Result<(), 
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn only_a_saved_id_is_found_under_every_fault() -> Result<(), TestError> {
     let is_found = async |sandbox: Sandbox| {
         let uploaded = sandbox.provider().answers::<String>("api");

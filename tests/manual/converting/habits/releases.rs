@@ -180,7 +180,7 @@ async fn a_message_group_keeps_the_order_of_steps_until_a_redrive() -> Result<()
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn only_a_fresh_read_ends_with_the_current_release_under_every_fault() -> Result<(), TestError>
 {
     let is_current = async |sandbox: Sandbox| {

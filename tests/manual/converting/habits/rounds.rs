@@ -99,7 +99,7 @@ async fn a_new_round_after_a_timeout_charges_twice() -> Result<(), TestError> {
 
 /// The faults hit one round after another, and the invariant runs the rounds that are left.
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn each_page_counts_once_under_every_fault() -> Result<(), TestError> {
     let pages = |sandbox: Sandbox| Ok(function(&sandbox, by_round()?, add_page));
     let all_count_once = async |sandbox: Sandbox| {

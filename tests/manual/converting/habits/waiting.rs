@@ -144,7 +144,7 @@ async fn an_error_inside_a_run_waits_for_an_item() -> Result<(), TestError> {
 }
 
 #[tokio::test]
-#[ignore = "long: `.ci/run sizes` runs it"]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_wait_credits_once_under_every_fault() -> Result<(), TestError> {
     let credited_once = async |sandbox: Sandbox| {
         assert_eq!(credited(&sandbox).await?, 100);

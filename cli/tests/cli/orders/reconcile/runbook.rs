@@ -42,7 +42,7 @@ async fn thirty_orders_are_charged_once() {
 }
 
 #[tokio::test]
-#[ignore = "long"]
+#[ignore = "long: `.ci/run full` runs it"]
 async fn three_thousand_orders_take_the_same_commands() {
     each_order_is_charged_once(3_000).await;
 }

@@ -353,6 +353,7 @@ async fn messages_without_a_key_commit_alone() {
 }
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn many_workers_with_the_same_messages_apply_each_once() {
     for _ in 0..10 {
         let lab = Lab::claiming_at_commit().await;

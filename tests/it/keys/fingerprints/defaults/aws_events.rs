@@ -122,6 +122,7 @@ const AROUND_FILE: [&str; 4] = [
 const OF_COPY: [&str; 3] = ["/id", "/time", "/replay-name"];
 
 #[tokio::test]
+#[ignore = "long: `.ci/run` runs it"]
 async fn a_corrected_file_is_noticed_although_the_type_skips_it() {
     assert_counted::<Nothing>(&of_s3(), &OF_FILE, &AROUND_FILE).await;
     let counted = ["/detail-type", "/detail/object/etag", "/detail/object/size"];
