@@ -31,6 +31,7 @@ NOT_SHOWN = {
     "ministack": {"conditions", "conflicts", "grouped_claims", "metrics", "pipe_retry"},
     "LocalStack": {
         "conflicts",
+        "doctor",
         "failure_metric",
         "grouped_claims",
         "metrics",
