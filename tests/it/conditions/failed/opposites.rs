@@ -180,7 +180,7 @@ async fn ten_messages_at_once_count_ten_and_run_their_handlers_once() {
                 ready(Ok(count()))
             });
             let batch = sqs::batch([sqs::json(&number).record(1)]);
-            let context = sqs::context(lab.now() + Duration::from_mins(5));
+            let context = sqs::context(lab.now() + Duration::from_secs(30));
             mode.apply(service).process(batch, &context).await.unwrap()
         };
         for response in join_all((0..10).map(invoke)).await {
@@ -291,7 +291,7 @@ async fn ten_visits_on_a_new_day_count_ten() {
                 let service = lab.idempotency().build().unwrap();
                 let service = service.sqs(move |_: Message<u32>| ready(Ok(visit())));
                 let batch = sqs::batch([sqs::json(&number).record(1)]);
-                let context = sqs::context(lab.now() + Duration::from_mins(5));
+                let context = sqs::context(lab.now() + Duration::from_secs(30));
                 mode.apply(service).process(batch, &context).await.unwrap()
             };
             for response in join_all((0..10).map(invoke)).await {

@@ -54,7 +54,7 @@ async fn ten_messages_at_once_are_rejected_only_above_the_quota() {
                 let service = lab.idempotency().build().unwrap();
                 let service = service.sqs(move |_: Message<u32>| ready(Ok(within(quota))));
                 let batch = sqs::batch([sqs::json(&number).record(1)]);
-                let context = sqs::context(lab.now() + Duration::from_mins(5));
+                let context = sqs::context(lab.now() + Duration::from_secs(30));
                 mode.apply(service).process(batch, &context).await.unwrap()
             };
             for response in join_all((0..10).map(invoke)).await {
